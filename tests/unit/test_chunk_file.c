@@ -437,6 +437,37 @@ static void interrupted_quarantine_keeps_chunk_file(Fixture *fixture, gconstpoin
   fixture_open(fixture);
 }
 
+/* Returns the first byte of the chunk file of the quarantined replica `name`, or 0 if that replica
+ * does not exist. */
+static char quarantined_byte(Fixture *fixture, const char *name) {
+  g_autofree char *database = g_build_filename(fixture->dir, name, NULL),
+                  *chunks = g_strconcat(database, "-data", NULL), *bytes = NULL;
+  const gboolean exists = g_file_get_contents(chunks, &bytes, NULL, NULL);
+  g_assert_cmpint(g_file_test(database, G_FILE_TEST_EXISTS), ==, exists);
+  return exists ? bytes[0] : 0;
+}
+
+/* An earlier quarantine may have the last copy of some data, even if it has no more records than
+ * its successor. The two oldest and the newest are kept, so that they do not fill the disk. */
+static void earlier_quarantines_are_kept(Fixture *fixture, gconstpointer data) {
+  for (char fill = 'a'; fill <= 'e'; fill++) {
+    put_filled(fixture->replica, 0, 1, fill);
+    fixture_close(fixture);
+    g_assert_true(qfs_replica_quarantine(fixture->dir, "tried", NULL, NULL));
+    g_assert_cmpint(quarantined_byte(fixture, "replica.damaged"), ==, fill);
+    g_assert_cmpint(quarantined_byte(fixture, "replica.damaged.2"), ==, fill > 'a' ? 'a' : 0);
+    g_assert_cmpint(quarantined_byte(fixture, "replica.damaged.3"), ==, fill > 'b' ? 'b' : 0);
+    g_assert_cmpint(quarantined_byte(fixture, "replica.damaged.4"), ==, 0);
+    fixture_open(fixture);
+    put_text(fixture->replica, "first", 1, 1, "1"); /* As in set_up. */
+  }
+  /* A full disk deletes them all. */
+  g_assert_true(qfs_replica_discard_quarantine(fixture->dir, NULL));
+  g_assert_cmpint(quarantined_byte(fixture, "replica.damaged"), ==, 0);
+  g_assert_cmpint(quarantined_byte(fixture, "replica.damaged.2"), ==, 0);
+  g_assert_cmpint(quarantined_byte(fixture, "replica.damaged.3"), ==, 0);
+}
+
 /* On a small disk, removing chunks returns their space to the filesystem. The data must not go
  * into the SQLite file, where it would need space in the WAL too. */
 static void space_is_freed_on_a_small_disk(Fixture *fixture, gconstpointer data) {
@@ -759,6 +790,7 @@ int main(int argc, char **argv) {
   ADD_BLOCKS("holes-are-punched-when-idle", holes_are_punched_when_idle);
   ADD_BLOCKS("closing-frees-disk-space", closing_frees_disk_space);
   ADD_BLOCKS("interrupted-quarantine-keeps-chunk-file", interrupted_quarantine_keeps_chunk_file);
+  ADD_BLOCKS("earlier-quarantines-are-kept", earlier_quarantines_are_kept);
   ADD_BLOCKS("space-is-freed-on-a-small-disk", space_is_freed_on_a_small_disk);
   ADD_BLOCKS("blocks-are-reused-without-hole-punching", blocks_are_reused_without_hole_punching);
   ADD_BLOCKS("failed-commit-keeps-its-blocks", failed_commit_keeps_its_blocks);

@@ -26,6 +26,9 @@ static const char *const suffixes[] = {QFS_REPLICA_SIDE_SUFFIXES, ""};
 /* Maximum number of alternative names to try when a name is occupied by something that cannot be
  * replaced, such as a non-empty directory. */
 #define NAMES_MAX 100
+/* The number of quarantined replicas that a node keeps. It keeps a further one only if that has
+ * more records than its successor. */
+#define KEPT_MAX 3
 #define REASON_MAX 1024
 
 static char *live_path(const char *dir, const char *suffix) {
@@ -273,12 +276,17 @@ static gboolean rename_newest(const char *dir, guint number, const char *suffix)
   return g_rename(from, to) == 0 || errno == ENOENT;
 }
 
-/* Renames the newest quarantined replica to the first unused number. The database file is
- * renamed last, so that an interrupted attempt resumes with the same number. */
-static gboolean keep_newest(const char *dir, GError **error) {
+static guint first_unused_number(const char *dir) {
   guint number = 2;
   while (number < NAMES_MAX && !is_free(dir, number))
     number++;
+  return number;
+}
+
+/* Renames the newest quarantined replica to the first unused number. The database file is
+ * renamed last, so that an interrupted attempt resumes with the same number. */
+static gboolean keep_newest(const char *dir, GError **error) {
+  const guint number = first_unused_number(dir);
   errno = EEXIST;
   gboolean done = number < NAMES_MAX && rename_newest(dir, number, ".txt");
   for (guint i = 0; done && i < G_N_ELEMENTS(suffixes); i++)
@@ -328,7 +336,7 @@ gboolean qfs_replica_set_aside(const char *dir, const char *reason, gboolean has
      * logs without a database file were left by an interrupted attempt to quarantine the current
      * replica, and must be kept. */
     if (has_quarantine == QFS_PRESENT) {
-      if (!newest_may_hold_more(dir))
+      if (first_unused_number(dir) > KEPT_MAX && !newest_may_hold_more(dir))
         discard(dir, 1);
       else if (!keep_newest(dir, error))
         return FALSE;

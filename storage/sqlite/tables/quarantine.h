@@ -1,15 +1,15 @@
 /* quarantine.h - renames an unusable replica, so that it can be inspected while a new one takes
  * its place.
  *
- * A previously quarantined replica is deleted, unless it holds more records than the one that is
- * now quarantined. The files are:
+ * A previously quarantined replica may be the last copy of some data. A new quarantine
+ * deletes its predecessor only if two older ones are kept and the predecessor holds no more records
+ * than the new one. The files are:
  *
  * - replica.damaged, with -wal, -shm and the other suffixes, is the quarantined replica. The
  *   sqlite3 shell can open it. A number is appended to a name that is occupied by something that
  *   cannot be replaced.
  * - replica.damaged.txt gives the reason in one line.
- * - replica.damaged.2, .3 and so on are earlier replicas that held more records than their
- *   successors.
+ * - replica.damaged.2, .3 and so on are earlier replicas, the oldest first.
  * - replica.new/replica.db is the new replica before it is moved into place.
  *
  * Threading: this process must not have a connection to the replica open while it is

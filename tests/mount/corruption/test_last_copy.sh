@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a node sets an unusable replica aside only if the store can spare it (storage/README.md). If all nodes are
+# Goal: a node gives up an unusable replica only if the store can spare it (storage/README.md). If all nodes are
 # unusable at once, their files keep their names, and the store serves again once the damage is undone. The remedies of
 # `status` work, and a single unusable node needs none.
 . "$(dirname "$0")/../../lib/tap.sh"
@@ -26,7 +26,7 @@ follow_remedy() { bash -c "$(remedies | sed -n "s/.*$1.* with: //p" | grep . || 
 
 # Each kind of damage has a function that causes it in a node's directory, and one that undoes it. The second also gets
 # a copy of the directory from before the damage.
-damages=(corrupt_redo_log lost_metadata symbolic_link)
+damages=(corrupt_redo_log lost_metadata symbolic_link missing_database)
 
 cause_corrupt_redo_log() {
   for log in "$1"/replica.db-{redo,mirror}; do printf XXXX | dd of="$log" bs=1 seek=20 conv=notrunc status=none; done
@@ -38,6 +38,9 @@ undo_lost_metadata() { cp "$2"/replica.db{,-wal,-meta} "$1"; }
 
 cause_symbolic_link() { mv "$1/replica.db" "$work/${1##*/}.db" && ln -s "$work/${1##*/}.db" "$1/replica.db"; }
 undo_symbolic_link() { rm "$1/replica.db" && mv "$work/${1##*/}.db" "$1/replica.db"; }
+
+cause_missing_database() { rm "$1/replica.db"; }
+undo_missing_database() { cp "$2/replica.db" "$1"; }
 
 cause() { for node in "${@:2}"; do "cause_$1" "$store/node-$node" || exit 1; done; } # DAMAGE NODE...
 undo() { for node in "${@:2}"; do "undo_$1" "$store/node-$node" "$work/crashed/node-$node" || exit 1; done; }
@@ -131,6 +134,12 @@ cause lost_metadata 1
 mount_store || exit 1
 passes "a single unusable node heals without a command" within 60 are_up 1 2 3 4 5
 is "$(set_aside)" 1 "its replica is set aside"
+unmount_store
+
+restore crashed
+cause missing_database 1
+mount_store || exit 1
+passes "a single node without its database heals without a command" within 60 are_up 1 2 3 4 5
 unmount_store
 
 # The node is needed for a majority here, but the only node that is up has every key.
