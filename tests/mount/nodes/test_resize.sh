@@ -169,7 +169,8 @@ for node in 1 3; do # The directories exist, but their databases are corrupt.
 done
 output=$("$QUORUMFS" mount -o "store=$store,nodes=5,replicas=3" "$mnt" 2>&1)
 is $? 1 "a resize fails if a majority of the replicas is corrupt"
-has "$(tail -1 <<<"$output")" "too few replicas are usable" "the failed resize reports that too few replicas are usable"
+has "$(tail -1 <<<"$output")" "without a majority of its nodes: node 1: its files are kept" \
+  "the failed resize names an unusable node"
 passes "the failed resize creates no new node" test ! -e "$store/node-4"
 has "$(cat "$store/store.conf")" "nodes=3" "store.conf keeps the old number of nodes after the failed resize"
 for node in 1 3; do
