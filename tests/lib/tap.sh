@@ -91,6 +91,9 @@ skip() {
 is_root() { [ "$(id -u)" -eq 0 ]; }
 # needs_root NAME: succeeds for root; for any other user it reports NAME as skipped and fails.
 needs_root() { is_root || ! skip "$1" "needs root"; }
+has_linux() { printf '%s\n' "$1" "$(uname -r)" | sort -CV; } # VERSION
+# needs_linux VERSION NAME: succeeds on that kernel or a later one; otherwise it reports NAME as skipped and fails.
+needs_linux() { has_linux "$1" || ! skip "$2" "needs Linux $1"; }
 # The mount option allow_other for root. It is empty for other users, who may not use that option.
 allow_other=
 # shellcheck disable=SC2034

@@ -1,10 +1,7 @@
 #!/usr/bin/env bash
 # Goal: statx reports the stored birth time wherever a file appears, and the kernel caches it.
 . "$(dirname "$0")/../../lib/tap.sh"
-if ! printf '%s\n' 6.6 "$(uname -r)" | sort -CV; then
-  skip "birth times" "needs Linux 6.6"
-  finish
-fi
+needs_linux 6.6 "birth times" || finish
 request_timeout_ms=30000
 mount_store debug && mount_witness || exit 1
 birth() { stat -c %.9W "$1"; }

@@ -67,11 +67,11 @@ def control_files():
         with open(f".quorumfs/{name}", "rb") as first, open(f".quorumfs/{name}", "rb") as second:
             check(
                 f"each open of {name} maps its own text",
-                [mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)[:] for file in (first, second)],
+                [mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)[:] for file in (first, second)],
                 [first.read(), second.read()],
             )
     with open(".quorumfs/metrics", "rb") as first, tempfile.TemporaryDirectory() as out:
-        old = mmap.mmap(first.fileno(), 0, prot=mmap.PROT_READ)[:]
+        old = mmap.mmap(first.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)[:]
         os.mkdir("counted")
         shutil.copyfile(f"/proc/self/fd/{first.fileno()}", f"{out}/copy")
         with open(f"{out}/copy", "rb") as copy:
