@@ -16,16 +16,22 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Opens the "abort" file of a FUSE connection for writing. Returns -1 if the file is
- * inaccessible. The descriptor stays bound to this connection: after the connection has ended, a
- * write has no effect, even if another mount reuses the device number. */
-static int open_abort(guint minor) {
-  g_autofree char *name = g_strdup_printf("%u/abort", minor);
+/* The wait for queued requests ends if their number does not fall for this long. */
+#define STALL_PER_REQUEST_US (100 * 1000)
+#define STALL_MAX_US (10 * G_USEC_PER_SEC)
+#define POLL_US (10 * 1000)
+
+/* Opens a fusectl file of a FUSE connection. Returns -1 if the file is inaccessible. The descriptor
+ * stays bound to this connection: after the connection has ended, a read or write has no effect,
+ * even if another mount reuses the device number. */
+static int open_connection_file(guint minor, const char *file, int flags) {
+  g_autofree char *name = g_strdup_printf("%u/%s", minor, file);
   g_autofree char *path = g_build_filename("/sys/fs/fuse/connections", name, NULL);
-  int fd = open(path, O_WRONLY | O_CLOEXEC);
+  int fd = open(path, flags | O_CLOEXEC);
   if (fd >= 0 || errno != ENOENT)
     return fd;
   /* Containers often do not have fusectl mounted. Root can access it through a detached mount. */
@@ -35,11 +41,41 @@ static int open_abort(guint minor) {
   int mount = fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
                   ? fsmount(context, FSMOUNT_CLOEXEC, 0)
                   : -1;
-  fd = mount >= 0 ? openat(mount, name, O_WRONLY | O_CLOEXEC) : -1;
+  fd = mount >= 0 ? openat(mount, name, flags | O_CLOEXEC) : -1;
   if (mount >= 0)
     close(mount);
   close(context);
   return fd;
+}
+
+static int open_abort(guint minor) {
+  return open_connection_file(minor, "abort", O_WRONLY);
+}
+
+/* Returns 0 if the number is not available. The file cannot be rewound, so each call opens it. */
+static gint64 count_unanswered(guint minor) {
+  char text[24] = "";
+  const int fd = open_connection_file(minor, "waiting", O_RDONLY);
+  if (fd < 0)
+    return 0;
+  const gboolean is_read = read(fd, text, sizeof text - 1) > 0;
+  close(fd);
+  return is_read ? g_ascii_strtoll(text, NULL, 10) : 0;
+}
+
+void qfs_watchdog_await_queued_pages(guint minor) {
+  struct utsname names;
+  if (uname(&names) == 0 && strverscmp(names.release, "6.16") >= 0)
+    return;
+  gint64 fewest = G_MAXINT64, until_us = 0;
+  for (gint64 count; (count = count_unanswered(minor)) > 0; g_usleep(POLL_US)) {
+    if (count < fewest) {
+      fewest = count;
+      until_us = g_get_monotonic_time() + MIN(count * STALL_PER_REQUEST_US, STALL_MAX_US);
+    } else if (g_get_monotonic_time() > until_us) {
+      return;
+    }
+  }
 }
 
 /* --- the watchdog process --- */

@@ -9,7 +9,7 @@
  * can reach that file even if fusectl is not mounted. This module never accesses a path inside a
  * mount, so it cannot hang itself.
  *
- * Errors: without permission to open the abort file, these functions have no effect.
+ * Errors: without permission to open the fusectl files, these functions have no effect.
  */
 #pragma once
 
@@ -41,3 +41,9 @@ gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at);
  * killed too. The mount and umount commands call this before they access any mount point.
  * Without the necessary permissions it does nothing. */
 void qfs_watchdog_abort_dead_mounts(void);
+
+/* Before Linux 6.16, munmap(2) only queues the changed pages of a mapping, and an unmount discards
+ * that queue. This function waits while the number of the connection's unanswered requests keeps
+ * reaching new lows, so that a busy mount does not hold it up for long. It does nothing on later
+ * kernels. */
+void qfs_watchdog_await_queued_pages(guint minor);

@@ -244,6 +244,8 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   g_autofree char *sibling = find_sibling(mount, FALSE);
   gboolean stays_mounted = sibling != NULL || qfs_mount_is_partial(mount);
   g_autoptr(GError) error = NULL;
+  if (answers)
+    qfs_watchdog_await_queued_pages(mount->minor);
   if (!unmount_with_retries(mount, lazy || stale, &error)) {
     if (g_error_matches(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY))
       report_users(mount);
@@ -290,6 +292,8 @@ static int unmount_for_umount8(const QfsMount *mount, gboolean lazy, gboolean fo
       !lazy && cli_probe(path) != CLI_PROBE_TIMEOUT && !qfs_mountpoint_is_dead(path);
   g_auto(DaemonWatch) watch = watch_daemon(mount, answers);
   g_autoptr(GError) error = NULL;
+  if (!lazy && !force)
+    qfs_watchdog_await_queued_pages(mount->minor);
   const gboolean is_forced = force && umount2(path, MNT_FORCE | UMOUNT_NOFOLLOW) == 0;
   if (!is_forced && !qfs_mountpoint_unmount(path, lazy, &error)) {
     cli_error("%s", error->message);
