@@ -78,7 +78,7 @@ static void reply_open(QfsCall *call, guint64 snapshot, const QfsRecord *record)
     HistoryFile *file = g_new(HistoryFile, 1);
     *file = (HistoryFile){snapshot, qfs_record_ref(record)};
     op->fi.fh = (gsize)file;
-    op->fi.keep_cache = 1;
+    op->fi.keep_cache = op->fi.noflush = 1;
     if (fuse_reply_open(call->req, &op->fi) != 0)
       file_free(file);
   }

@@ -111,7 +111,7 @@ void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
   USE(getxattr), USE(listxattr), USE(setxattr), USE(removexattr), USE(setattr);
   USE(mkdir), USE(rmdir), USE(create), USE(mknod), USE(symlink), USE(unlink), USE(rename),
       USE(link), USE(copy_file_range);
-  /* The kernel sends these requests only to a store that several hosts share. */
+  /* Only a store that several hosts share keeps locks, which a FLUSH releases. */
   if (fs->sharing->forwards_locks)
     USE(flush), USE(getlk), USE(setlk), USE(flock);
 }

@@ -8,6 +8,7 @@ fs_sources += files(
   'flush.c',
   'fsync.c',
   'key_command.c',
+  'killed_writer.c',
   'link.c',
   'lock.c',
   'namespace.c',

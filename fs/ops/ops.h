@@ -16,6 +16,7 @@ void qfs_ops_readdir_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_attr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_killed_writer_init(struct fuse_lowlevel_ops *ops);
 
 /* Frees the directory handles that are still open after the unmount (fs/ops/readdir.c). */
 void qfs_dir_handles_free(QfsFs *fs);
