@@ -53,6 +53,7 @@ full,kernel  cpio                 has_command cpio
 full         fish                 has_command fish
 full,bench,release git            has_command git
 full         gocryptfs            has_command gocryptfs
+full         lmdb-utils           has_command mdb_stat
 full,bench   make                 has_command make
 full         patch                has_command patch
 full         prometheus           has_command promtool

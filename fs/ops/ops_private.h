@@ -1,7 +1,7 @@
 /* ops_private.h - the part of a mount's state that only fs/ops uses. fs.c creates and frees it. */
 #pragma once
 
-#include "fs/fuse/fs_private.h"
+#include "fs/fuse/sharing.h"
 
 /* "Under lock" refers to fs->lock. */
 struct QfsOpsState {
@@ -11,3 +11,9 @@ struct QfsOpsState {
   gboolean direct_reads; /* See QfsFsConfig; constant. */
   GQueue lock_owners; /* Under lock: the lock owners that may hold a file lock (fs/ops/lock.h). */
 };
+
+/* Before Linux 6.6, which has version 7.39 of the protocol, a direct reader cannot be mapped with
+ * MAP_SHARED. Only the writers that need direct readers most cause them there. */
+static inline gboolean qfs_fs_avoids_direct_readers(const QfsFs *fs) {
+  return fs->protocol_minor < 39 && fs->sharing->cache_stays_current;
+}
