@@ -7,7 +7,9 @@
 #include "fs/fuse/notify.h"
 #include "storage/record/hash.h"
 
+#include <linux/fuse.h>
 #include <string.h>
+#include <unistd.h>
 
 /* A job that has run for this long counts as blocked. */
 #define BLOCKED_US 1000
@@ -16,8 +18,19 @@
 #define IDLE_THREADS_MAX 2
 /* Identifies the queue of the jobs that need no kernel lock. No inode has this number. */
 #define NO_INODE 0
+/* The code of FUSE_NOTIFY_PRUNE, which older headers lack, and the first version that has it. */
+#define NOTIFY_PRUNE 9
+#define PROTOCOL_OF_LINUX_6_18 45
 
-typedef enum { JOB_PAGES, JOB_ATTR, JOB_ENTRY, JOB_ENTRY_EXPIRE, JOB_FENCE, JOB_POLL } JobKind;
+typedef enum {
+  JOB_PAGES,
+  JOB_ATTR,
+  JOB_ENTRY,
+  JOB_ENTRY_EXPIRE,
+  JOB_PRUNE,
+  JOB_FENCE,
+  JOB_POLL
+} JobKind;
 
 typedef struct {
   JobKind kind;
@@ -67,6 +80,17 @@ static int expire_entry(struct fuse_session *se, const Job *job) {
 #endif
 }
 
+/* Sends FUSE_NOTIFY_PRUNE, for which libfuse 3.14 has no function. */
+static void prune(struct fuse_session *se, fuse_ino_t ino) {
+  const struct {
+    struct fuse_out_header header;
+    guint32 count, unused[3];
+    guint64 ino;
+  } message = {.header = {.len = sizeof message, .error = NOTIFY_PRUNE}, .count = 1, .ino = ino};
+  if (write(fuse_session_fd(se), &message, sizeof message) < 0)
+    g_debug("the kernel has refused to prune an inode: %s", g_strerror(errno));
+}
+
 static void run_job(QfsNotify *notify, Job *job) {
   struct fuse_session *se = notify->fs->se;
   if (!g_atomic_int_get(&notify->quiet)) {
@@ -87,6 +111,9 @@ static void run_job(QfsNotify *notify, Job *job) {
       /* An older kernel cannot expire an entry without dropping it. */
       if (expire_entry(se, job) == -ENOSYS)
         fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
+      break;
+    case JOB_PRUNE:
+      prune(se, job->ino);
       break;
     case JOB_POLL:
       fuse_lowlevel_notify_poll(job->data);
@@ -269,6 +296,13 @@ void qfs_notify_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpo
 
 void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize size) {
   post(&notify->pages, ino, (Job){.kind = JOB_PAGES, .ino = ino, .offset = offset, .size = size});
+}
+
+gboolean qfs_notify_prune(QfsNotify *notify, fuse_ino_t ino) {
+  if (notify->fs->protocol_minor < PROTOCOL_OF_LINUX_6_18)
+    return FALSE;
+  post(&notify->pages, ino, (Job){.kind = JOB_PRUNE, .ino = ino});
+  return TRUE;
 }
 
 void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino) {
