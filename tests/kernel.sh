@@ -6,11 +6,9 @@ set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
 # An emulated processor is about twenty times slower. Together, these tests must stay below 15 minutes.
-usual=(basics semantics direct_io overwrite io_paths effects fallocate orderly_stop remount names birth_time
-  close_order handles trusted_attributes read_only)
-for script in "$top"/tests/mount/kernels/test_*.sh; do
-  [ ! -e "$script" ] || usual+=("$(basename "$script" .sh | cut -c6-)")
-done
+usual=(queued_pages outage_mounts killed_writer fresh_mappings names_in_use
+  basics semantics direct_io overwrite io_paths effects fallocate orderly_stop remount
+  names birth_time close_order handles trusted_attributes read_only)
 
 # run_in_guest NAME...: runs the tests, and joins their checks in one TAP stream.
 run_in_guest() {

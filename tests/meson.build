@@ -33,6 +33,9 @@ script_tests = {
   'debian-unstable': ['system', 'fresh_debian.sh', ['sid', 'root', 'mount-setid', 'mount-semantics']],
   'debian13-arm64': ['system', 'fresh_debian.sh', ['trixie', 'arm64']],
 }
+foreach name, suite : {'debian12': 'bookworm', 'debian13': 'trixie', 'unstable': 'sid'}
+  script_tests += {'kernel-' + name: ['system', 'kernel.sh', [suite]]}
+endforeach
 foreach name : ['acl', 'conf', 'replica', 'requests']
   script_tests += {'soak-fuzz-' + name: ['soak', 'sanitize.sh', ['fuzz', name, '-max_total_time=45']]}
 endforeach
