@@ -26,7 +26,7 @@ assert prctl(SET_SECCOMP, MODE_FILTER, struct.pack("HP", len(steps), ctypes.addr
 os.execv(sys.argv[1], sys.argv[1:])
 END
 }
-needs="Linux 5.9 or later is required"
+needs="Linux 6.2 or later is required"
 said=$(on_old_kernel "$QUORUMFS" mount -o "store=$store" "$mnt" 2>&1)
 has "$? $said" "1 quorumfs: $needs" "mount names the kernel that it needs"
 said=$(on_old_kernel "$QUORUMFS" "$store" "$mnt" -o rw 2>&1)
