@@ -36,8 +36,8 @@ typedef struct {
   GPtrArray *wanted;  /* The keys that are being fetched from etcd. */
   EtcdFuture *fetch;
   /* The file number allocated for a new file. It is reused if the request has to be decided
-   * again. */
-  guint64 number;
+   * again in the same session. */
+  guint64 number, number_session;
   gboolean waits, holds_parents;
   struct {
     guint64 number; /* The directory that was last checked for emptiness. */
