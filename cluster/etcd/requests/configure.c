@@ -45,4 +45,9 @@ static void step(EtcdCall *call) {
     send_commit(call);
 }
 
-const EtcdCallKind etcd_call_configure = {sizeof(EtcdCall), step, NULL};
+/* Collection also starts after a failure, because a full etcd accepts no setting until then. */
+static void clear(EtcdCall *call) {
+  call->host->awaits_settings = FALSE;
+}
+
+const EtcdCallKind etcd_call_configure = {sizeof(EtcdCall), step, clear};

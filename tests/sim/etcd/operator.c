@@ -118,6 +118,7 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
   network_create_store(host);
   network_connect(host, !(flags & MOUNT_NO_BUCKET));
   host->config.etcd.stale_reads_ms = flags & MOUNT_STALE_READS ? SITE_STALE_MS : 0;
+  host->config.etcd.offers_settings = (flags & MOUNT_OFFERS_SETTINGS) != 0;
   if (flags & MOUNT_SMALL_CACHE)
     host->env.cache_bytes = 100000;
   host->product =

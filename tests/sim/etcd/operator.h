@@ -26,9 +26,10 @@ typedef enum {
   MOUNT_READ_PERMITS = 8,
   /* `gc_delay`, `compact` and `history` have their defaults, not SITE_GARBAGE_DELAY_S, 0 and 0. */
   MOUNT_DEFAULT_SETTINGS = 16,
-  MOUNT_STALE_READS = 32,   /* `stale_reads` is SITE_STALE_MS. */
-  MOUNT_SMALL_CACHE = 64,   /* Each cache holds 100 kB. */
-  MOUNT_SMALL_QUOTA = 1024, /* The host has the option etcd_quota=1M. */
+  MOUNT_STALE_READS = 32,       /* `stale_reads` is SITE_STALE_MS. */
+  MOUNT_SMALL_CACHE = 64,       /* Each cache holds 100 kB. */
+  MOUNT_SMALL_QUOTA = 1024,     /* The host has the option etcd_quota=1M. */
+  MOUNT_OFFERS_SETTINGS = 2048, /* The scenario submits a CONFIGURE request, as a mount does. */
 } MountFlags;
 
 /* Creates a site with an empty live cluster. site_free unmounts the remaining hosts. */

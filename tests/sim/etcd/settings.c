@@ -292,6 +292,49 @@ static void test_options_discard_nothing(void) {
   g_assert_cmpint(site_put(site, host, "more", 1000), ==, QFS_NO_SPACE);
 }
 
+/* Deletes a file, and mounts the store again when the default periods have passed. */
+static Host *mount_two_days_after_a_deletion(Site *site) {
+  Host *creator = site_mount(site, &site->live, MOUNT_DEFAULT_SETTINGS);
+  put_and_remove(site, creator, "entry", 1);
+  site_unmount(site, creator);
+  Host *host = site_begin_mount(&site->live, MOUNT_DEFAULT_SETTINGS | MOUNT_OFFERS_SETTINGS,
+                                48 * HOUR_S * 1000);
+  site_run(site, 5000);
+  return host;
+}
+
+static void test_options_apply_before_collection(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_two_days_after_a_deletion(site);
+  QfsSettings options = {0};
+  qfs_settings_set(&options, QFS_SETTING_HISTORY, 72 * HOUR_S);
+  qfs_settings_set(&options, QFS_SETTING_TOMBSTONE_GRACE, 72 * HOUR_S);
+  QfsRequest *request = qfs_configure_request_new(&options, NULL, NULL);
+  request->flags.configure = QFS_CONFIGURE_UNSAVED;
+  g_assert_cmpint(site_submit(site, host, request), ==, QFS_OK);
+  qfs_request_free(request);
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 1);
+  g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), ==, 1);
+
+  save(site, host, QFS_SETTING_HISTORY, HOUR_S);
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 0);
+}
+
+static void test_refused_options_do_not_stop_collection(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_two_days_after_a_deletion(site);
+  site->live.server->is_full = TRUE;
+  QfsRequest *request = delay_request(HOUR_S, QFS_CONFIGURE_UNSAVED);
+  g_assert_cmpint(site_submit(site, host, request), ==, QFS_NO_SPACE);
+  qfs_request_free(request);
+  site->live.server->is_full = FALSE;
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 0);
+  g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), ==, 0);
+}
+
 static void test_saved_quota_option_follows_the_setting(void) {
   g_autoptr(Site) site = site_new();
   site->live.server->quota_bytes = 1 << 30;
@@ -340,6 +383,10 @@ void settings_add(void) {
   harness_add("/etcd/settings/failed-command-does-nothing-later",
               test_failed_command_does_nothing_later);
   harness_add("/etcd/settings/measuring-deletes-nothing", test_measuring_deletes_nothing);
+  harness_add("/etcd/settings/options-apply-before-collection",
+              test_options_apply_before_collection);
+  harness_add("/etcd/settings/refused-options-do-not-stop-collection",
+              test_refused_options_do_not_stop_collection);
   harness_add("/etcd/settings/options-discard-nothing", test_options_discard_nothing);
   harness_add("/etcd/settings/saved-delay-binds-the-collector",
               test_saved_delay_binds_the_collector);
