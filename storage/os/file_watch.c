@@ -27,13 +27,14 @@ struct QfsFileWatch {
   /* O_PATH descriptor of the database file, or -1 if it could not be opened. Closing such a
    * descriptor does not release SQLite's locks. Constant. */
   int fd;
-  gboolean is_there; /* The file existed when the watch was created. Constant. */
-  int index_fd;      /* O_PATH descriptor of the WAL index, or -1. Constant. */
-  int log_fd;        /* O_PATH descriptor of the WAL, or -1. Constant. */
-  gint64 index_size; /* Greatest size of the WAL index seen so far. Atomic. */
-  gint64 path_us;    /* Time at which the path was last resolved. Atomic. */
-  guint turn;        /* Odd while the writer is changing the file. Atomic. */
-  gboolean has_read; /* The writer has used the WAL index since its last check. Writer only. */
+  gboolean is_there;   /* The file existed when the watch was created. Constant. */
+  int index_fd;        /* O_PATH descriptor of the WAL index, or -1. Constant. */
+  int log_fd;          /* O_PATH descriptor of the WAL, or -1. Constant. */
+  gint64 index_size;   /* Greatest size of the WAL index seen so far. Atomic. */
+  gint64 path_us;      /* Time at which the path was last resolved. Atomic. */
+  guint turn;          /* Odd while the writer is changing the file. Atomic. */
+  gboolean has_failed; /* The writer has failed. Atomic. */
+  gboolean has_read;   /* The writer has used the WAL index since its last check. Writer only. */
   pthread_mutex_t lock;
   Stamp stamp; /* Last known state of the file. Protected by `lock`. */
 };
@@ -219,4 +220,12 @@ const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch) {
   const char *problem = quick_check(watch, watch->has_read);
   watch->has_read = problem != NULL;
   return problem;
+}
+
+void qfs_file_watch_note_failure(QfsFileWatch *watch) {
+  g_atomic_int_set(&watch->has_failed, TRUE);
+}
+
+gboolean qfs_file_watch_has_failed(const QfsFileWatch *watch) {
+  return watch != NULL && g_atomic_int_get(&watch->has_failed);
 }

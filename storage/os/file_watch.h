@@ -58,6 +58,11 @@ const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch);
  * WAL index. */
 void qfs_file_watch_note_read(QfsFileWatch *watch);
 
+/* Notes that the writer has failed with an I/O error. A failed sync may drop unsynced frames of the WAL
+ * that readers still expect. A bad page then proves no damage until the replica is opened again. */
+void qfs_file_watch_note_failure(QfsFileWatch *watch);
+gboolean qfs_file_watch_has_failed(const QfsFileWatch *watch); /* Accepts NULL. */
+
 typedef struct {
   guint64 device, inode; /* Identity of a file. An inode of 0 means no file. */
 } QfsFileId;

@@ -2,6 +2,7 @@
  * node and the replica. */
 #include "cluster/embedded/node/node.h"
 #include "cluster/embedded/protocol/placement.h"
+#include "cluster/embedded/runtime/reader_pool.h"
 #include "storage/sqlite/pages/page_checksum.h"
 
 #include <glib/gstdio.h>
@@ -868,6 +869,34 @@ static void test_corruption_error_fails_the_node(Fixture *f, gconstpointer data)
   g_assert_cmpuint(held(f, "a"), ==, 10);
 }
 
+static gboolean read_reports_corruption(QfsReaderPool *pool) {
+  QfsRead *read = qfs_read_new(QFS_READ_NUMBERED, 2);
+  qfs_reader_pool_run(pool, read);
+  g_assert_cmpint(read->status, ==, QFS_IO);
+  const gboolean corrupt = read->corrupt;
+  qfs_read_free(read);
+  return corrupt;
+}
+
+static void test_failed_checkpoint_is_no_corruption(Fixture *f, gconstpointer data) {
+  /* After a failed sync, readers may find bad pages in an intact replica. The readers get a file of
+   * their own here, because the watch would notice a change to that of the node. */
+  g_autofree char *dir = g_dir_make_tmp("quorumfs-readers-XXXXXX", NULL);
+  g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
+  g_autofree char *garbage = g_strnfill(8192, 'x');
+  g_assert_true(g_file_set_contents(path, garbage, -1, NULL));
+  QfsReaderPool *pool = qfs_reader_pool_new();
+  qfs_reader_pool_open(pool, dir, qfs_node_watch(f->node));
+  g_assert_true(read_reports_corruption(pool));
+  fault_code = QFS_REPLICA_ERROR_IO;
+  countdown = 1; /* The first call is the checkpoint. */
+  qfs_node_idle(f->node);
+  g_assert_false(read_reports_corruption(pool));
+  qfs_reader_pool_free(pool);
+  g_assert_cmpint(g_remove(path), ==, 0);
+  g_assert_cmpint(g_rmdir(dir), ==, 0);
+}
+
 static void test_bad_checksum_fails_only_requests_for_that_record(Fixture *f, gconstpointer data) {
   /* A record that does not match its checksum fails only the requests that read that record. */
   add_put(f, "a", 10, 1, "1");
@@ -979,6 +1008,7 @@ int main(int argc, char **argv) {
   ADD("recovery-leaves-pages-for-removals", test_recovery_leaves_pages_for_removals);
   ADD("full-node-accepts-a-superseded-row", test_full_node_accepts_a_superseded_row);
   ADD("corruption-error-fails-the-node", test_corruption_error_fails_the_node);
+  ADD("failed-checkpoint-is-no-corruption", test_failed_checkpoint_is_no_corruption);
   ADD("bad-checksum-fails-only-requests-for-that-record",
       test_bad_checksum_fails_only_requests_for_that_record);
   ADD("fault-at-each-storage-call-changes-nothing", test_fault_at_each_call);

@@ -109,6 +109,8 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   } else {
     usable = qfs_read_run(read, reader);
   }
+  /* The coordinator learns of a failed checkpoint only from the node's next reply. */
+  read->corrupt &= !qfs_file_watch_has_failed(pool->watch);
   /* Check the file after the read. If it is unchanged now, the data that was read is valid. */
   const char *file_problem = pool->watch == NULL ? NULL
                              : is_new            ? qfs_file_watch_check(pool->watch)

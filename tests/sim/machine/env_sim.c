@@ -301,6 +301,8 @@ static void on_read_runs(Sim *sim, gpointer data) {
     } else if (!qfs_read_run(read, node->reader)) {
       g_clear_pointer(&node->reader, qfs_replica_close);
     }
+    read->corrupt &=
+        !qfs_file_watch_has_failed(qfs_node_watch(node->node)); /* As in reader_pool.c. */
   }
   read_goes(sim, &node->from, on_read_answered, read);
 }
