@@ -33,6 +33,10 @@ int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
   return order != 0 ? order : (a_len > b_len) - (a_len < b_len);
 }
 
+gboolean sim_may_be_lost(const Sim *sim, const SimKey *key) {
+  return sim->loss_accepted && (key == NULL || !key->survives_loss);
+}
+
 /* ---- Finding the operation that wrote a version ---- */
 
 /* Returns TRUE if `op` may have taken effect after the version in `floor`. A change that ended
@@ -259,7 +263,7 @@ guint sim_write_quorum(const Sim *sim) {
 static void check_quorum_excluding(Sim *sim, const char *key, const QfsRecord *record, Look look,
                                    const char *how, const char *when, QfsNodeSet except) {
   const SimKey *known = sim_history_find_key(sim->history, key);
-  if (record == NULL || sim->loss_accepted ||
+  if (record == NULL || sim_may_be_lost(sim, known) ||
       (sim_is_purged(known, record) && known->acked != record))
     return;
   guint n = count_replicas_with(sim, key, record, look, except);
@@ -294,6 +298,10 @@ static QfsNodeSet incomplete_nodes(Sim *sim) {
 void sim_check_durable(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record) {
   check_quorum(sim, key->name, record, sim_disk_durable_record, "on stable storage",
                sim_op_text(op));
+  /* Reading all chunks is expensive, so each version is checked only when it first becomes durable. */
+  if (sim_record_order(record, key->durable) > 0 && !sim_is_purged(key, record) &&
+      !sim_may_be_lost(sim, key))
+    sim_check_durable_chunks(sim, op, record);
 }
 
 void sim_check_still_on_quorum(Sim *sim, const char *name) {
@@ -575,7 +583,7 @@ static gboolean anything_older(Sim *sim, const SimKey *key, const QfsRecord *tom
  * collected. Evicted nodes are exempt, because they are wiped before they return. */
 static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tombstone) {
   /* After accepted data loss, an older version may be the newest one left. */
-  if (sim->loss_accepted)
+  if (sim_may_be_lost(sim, key))
     return;
   check_purge_time(sim, node, tombstone);
   for (guint i = 1; i <= sim->nodes_all; i++) {
@@ -655,7 +663,7 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
     if (old->kind == QFS_KIND_TOMBSTONE)
       check_purge(sim, node, key, old);
     else
-      SIM_CHECK(sim, sim_record_order(old, key->acked) < 0 || sim->loss_accepted,
+      SIM_CHECK(sim, sim_record_order(old, key->acked) < 0 || sim_may_be_lost(sim, key),
                 "node %u removed %s@%" G_GUINT64_FORMAT " although it is in sync", node, old->key,
                 old->timestamp);
     return;
@@ -692,8 +700,8 @@ void sim_check_repaired(Sim *sim, guint node, const QfsRecord *old, const QfsRec
             old->key, old->timestamp, new != NULL ? new->timestamp : 0);
   /* The repaired row only needs to cover the acknowledged version, because writes in flight are
    * sent again. */
-  if (key == NULL || key->acked == NULL || sim->loss_accepted || sim_is_purged(key, key->acked) ||
-      sim_is_leftover(key, old))
+  if (key == NULL || key->acked == NULL || sim_may_be_lost(sim, key) ||
+      sim_is_purged(key, key->acked) || sim_is_leftover(key, old))
     return;
   SIM_CHECK(sim, !is_in_sync(sim, node) || sim_record_order(new, key->acked) >= 0,
             "in-sync node %u repaired the row %s@%" G_GUINT64_FORMAT " with @%" G_GUINT64_FORMAT
@@ -731,7 +739,7 @@ static gboolean may_be_hidden(Sim *sim, const SimKey *key) {
 void sim_check_caught_up(Sim *sim, guint node) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
-    if (key->acked == NULL || sim->loss_accepted ||
+    if (key->acked == NULL || sim_may_be_lost(sim, key) ||
         sim->now_us - key->acked_us < WRITE_ARRIVAL_US || sim_is_purged(key, key->acked) ||
         !qfs_node_set_has(qfs_coordinator_owners(sim->coordinator, key->name), node))
       continue;

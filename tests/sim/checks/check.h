@@ -122,8 +122,13 @@ void sim_check_refused(Sim *sim, SimOp *op);
 void sim_check_get(Sim *sim, SimOp *op, gboolean found, GBytes *data);
 /* Checks one page of a directory listing. `more` is TRUE if further pages follow. */
 void sim_check_list(Sim *sim, SimOp *op, GPtrArray *entries, gboolean more);
-/* Checks that `record` or a newer version is on stable storage on a write quorum. */
+/* Returns TRUE if the operator has accepted a loss that may include `key`, which is NULL for a key
+ * outside the history. */
+gboolean sim_may_be_lost(const Sim *sim, const SimKey *key);
+/* Checks that `record` or a newer version is on stable storage on a write quorum, with its chunks. */
 void sim_check_durable(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record);
+/* Checks that each chunk row that `record` needs is on stable storage on a write quorum. */
+void sim_check_durable_chunks(Sim *sim, const SimOp *op, const QfsRecord *record);
 
 /* Checks that `op` was allowed to see version `record` of `key`. `record` is NULL if the key was
  * absent and had no tombstone. `floor` is the newest version that clients knew when `op` began.

@@ -5,6 +5,8 @@
  * (recovery/scan.c, write.c). A record whose key differs from the key for which its object
  * was created is exempt. Its chunks reach stable storage on a quorum before the key changes
  * (moved_chunks.c).
+ *
+ * This file also checks that a sync has put the chunk rows of a record on stable storage.
  */
 #include "check.h"
 
@@ -92,5 +94,79 @@ void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
                 "@%" G_GUINT64_FORMAT ", which is on node %u and not yet durable",
                 node, record->key, record->timestamp, row->index, row->version, i);
     }
+  }
+}
+
+/* ---- The chunks of a synced record ---- */
+
+/* Returns TRUE if the node has `row` on stable storage, or a complete row that replaces it. */
+static gboolean has_durable_row(Sim *sim, guint node, const QfsChunk *row) {
+  for (guint64 newest = G_MAXINT64;;) {
+    g_autoptr(QfsChunk) own =
+        sim_disk_chunk_row(&sim->disk[node], row->object, row->index, newest, TRUE);
+    if (own == NULL || own->version < row->version)
+      return FALSE;
+    if (own->version == row->version || !own->is_patch)
+      return TRUE;
+    newest = own->version - 1;
+  }
+}
+
+/* Returns TRUE if some node has a later version of the key that does not need `row`. The nodes may
+ * then have discarded the row. */
+static gboolean is_obsolete(Sim *sim, const QfsRecord *record, const QfsChunk *row) {
+  for (guint i = 1; i <= sim->nodes_all; i++) {
+    g_autoptr(QfsRecord) later = sim_disk_record(&sim->disk[i], record->key);
+    if (later != NULL && later->seq > record->seq &&
+        (!qfs_object_equal(later->object, row->object) || !qfs_record_owns(later, row->version) ||
+         row->index * QFS_CHUNK_SIZE >= later->tail_offset))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+static void check_durable_row(Sim *sim, const SimOp *op, const QfsRecord *record,
+                              const QfsChunk *row) {
+  const guint quorum = sim_write_quorum(sim);
+  guint n = 0;
+  for (guint i = 1; i <= sim->nodes_all && n < quorum; i++)
+    n += sim->disk[i].lost || has_durable_row(sim, i, row);
+  SIM_CHECK(
+      sim, n >= quorum || is_obsolete(sim, record, row),
+      "chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of %s@%" G_GUINT64_FORMAT
+      " is on stable storage on only %u replicas, but the write quorum is %u (checked after: %s)",
+      row->index, row->version, record->key, record->timestamp, n, quorum, sim_op_text(op));
+}
+
+/* Checks the rows from which `node` would assemble chunk `index` of the record. `checked` has the
+ * versions of the rows that need no further check. */
+static void check_rows_of_node(Sim *sim, const SimOp *op, const QfsRecord *record, guint64 index,
+                               guint node, GHashTable *checked) {
+  for (guint64 newest = qfs_spans_newest(record->spans); newest > 0;) {
+    g_autoptr(QfsChunk) row =
+        sim_disk_chunk_row(&sim->disk[node], record->object, index, newest, FALSE);
+    if (row == NULL)
+      return;
+    if (qfs_record_owns(record, row->version)) {
+      if (g_hash_table_add(checked, g_memdup2(&row->version, sizeof row->version)))
+        check_durable_row(sim, op, record, row);
+      if (!row->is_patch)
+        return;
+    }
+    newest = MAX(row->version, 1) - 1;
+  }
+}
+
+void sim_check_durable_chunks(Sim *sim, const SimOp *op, const QfsRecord *record) {
+  if (record->kind != QFS_KIND_VALUE || sim->coordinator == NULL)
+    return;
+  /* Only in-sync nodes tell which rows exist, because other nodes may still have discarded rows. */
+  const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
+  for (guint64 index = 0; index * QFS_CHUNK_SIZE < record->tail_offset; index++) {
+    g_autoptr(GHashTable) checked =
+        g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
+    QFS_FOR_EACH_NODE (node, in_sync)
+      if (!sim->disk[node].lost)
+        check_rows_of_node(sim, op, record, index, node, checked);
   }
 }

@@ -91,7 +91,7 @@ static void check_key(Sim *sim, const SimKey *key) {
             "%s has the wrong number of replicas (%u)", key->name, qfs_node_set_count(owners));
   g_autoptr(QfsRecord) record = NULL;
   check_replicas_agree(sim, key, owners, &record);
-  SIM_CHECK(sim, sim_record_order(record, key->floor) >= 0 || sim->loss_accepted,
+  SIM_CHECK(sim, sim_record_order(record, key->floor) >= 0 || sim_may_be_lost(sim, key),
             "%s: all replicas have @%" G_GUINT64_FORMAT ", but @%" G_GUINT64_FORMAT
             " was acknowledged",
             key->name, record != NULL ? record->timestamp : 0, key->floor->timestamp);

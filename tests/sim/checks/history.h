@@ -56,6 +56,7 @@ typedef struct {
   gint64 purged_us;
   QfsRecord *durable; /* Newest version that must survive a power failure. */
   gint64 durable_invoke_us;
+  gboolean survives_loss; /* TRUE if an accepted loss must not affect this key. */
   GPtrArray *ops; /* The operations (SimOp) that may change the key, in order of their start. */
   guint notifications; /* Number of change notifications for this key so far. */
   SimCachedGet

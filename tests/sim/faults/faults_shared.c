@@ -27,8 +27,6 @@ static void begin(Sim *sim, SharedKind kind, guint number, gint64 length_us) {
     disk->full = TRUE;
     if (disk->volume != NULL)
       disk->volume->full = TRUE;
-    /* In this model, a part of a new header of the log can outlast the truncation before it. */
-    disk->was_damaged |= disk->volume != NULL && kind == SHARED_FILLS_THEN_VANISHES;
   } else if (kind != SHARED_VANISHES && disk->volume == NULL) {
     disk->fail_in = (guint)sim_random_spread(rng(sim), 1, 20);
   } else if (kind != SHARED_VANISHES) {
@@ -42,12 +40,10 @@ static void on_vanishes(Sim *sim, gpointer data) {
   const guint number = GPOINTER_TO_UINT(data);
   SimDisk *disk = &sim->disk[number];
   sim_node_crash(sim, number, "injected: the disk has vanished");
-  const gboolean rolled_back = disk->rolled_back;
   if (sim->faults->loses_whole_cache && disk->mem != NULL)
     mem_disk_lose_power(disk->mem, 0);
   else
     sim_disk_lose_power(disk);
-  disk->rolled_back = rolled_back; /* The loss of unsynced data is no reason for a wipe. */
   disk->absent = TRUE;
   sim_daemon_note_lost_cache(sim, number);
 }

@@ -9,7 +9,8 @@
  *   that is not in sync.
  * - Live rows are removed only from a node that is not in sync. A row that a node kept as a
  *   stand-in is removed only if the acknowledged version is on a write quorum without it.
- * - A replica is never wiped unless it has lost data or was evicted.
+ * - A replica is never wiped unless it has lost synced data or was evicted. A power failure is no
+ *   reason for a wipe.
  * - After a failed step, the node works again only after its replica has been reopened.
  * - A node's stored epoch, view, generation and clock ceiling never decrease.
  * - A replica is reported as corrupt only if a fault has damaged it. A crash or a power failure
@@ -60,7 +61,7 @@ typedef struct {
   gboolean failed;
   gboolean crashed;
   gint64 read_failed_us;      /* Time at which `read_fail_in` last failed a read, or 0. */
-  gboolean rolled_back;       /* TRUE if the disk may ever have lost committed data. */
+  gboolean rolled_back;       /* TRUE if the disk may ever have lost synced data. */
   gboolean had_outdated_page; /* TRUE if a page has ever lost a write, and with it unknown rows. */
   gboolean was_damaged;       /* TRUE if a fault may ever have changed data that was synced. */
   gboolean dying; /* TRUE while the node is being killed, so that closing writes nothing. */
@@ -157,6 +158,11 @@ guint sim_disk_intents(SimDisk *disk);
 gboolean sim_disk_meta(SimDisk *disk, QfsNodeMeta *out_meta);
 /* Returns a new array of all chunk rows without their data, sorted by object, index and version. */
 GPtrArray *sim_disk_chunks(SimDisk *disk);
+/* Returns the newest single row of chunk `index` of `object` up to version `newest`, or NULL if there
+ * is none or it is unreadable. With `durable`, only the rows that would certainly survive a power failure
+ * count. The caller frees the result. */
+QfsChunk *sim_disk_chunk_row(SimDisk *disk, QfsObjectId object, guint64 index, guint64 newest,
+                             gboolean durable);
 /* Returns the newest row of chunk `index` of `object` whose version lies within `spans`, or NULL
  * if there is none. The caller frees the result. */
 QfsChunk *sim_disk_chunk(SimDisk *disk, QfsObjectId object, guint64 index, GBytes *spans);

@@ -663,6 +663,36 @@ const QfsRecord *mem_disk_durable_record(const MemDisk *disk, const char *key) {
   return row != NULL ? row->record : NULL;
 }
 
+static gboolean is_up_to(const QfsChunk *row, const QfsChunk *limit) {
+  return qfs_object_equal(row->object, limit->object) && row->index == limit->index &&
+         row->version <= limit->version;
+}
+
+const QfsChunk *mem_disk_chunk_up_to(const MemDisk *disk, const QfsChunk *limit, gboolean durable) {
+  /* The oldest undo entry of a row has its durable state. */
+  g_autoptr(GHashTable) undone = g_hash_table_new(g_int64_hash, g_int64_equal);
+  const QfsChunk *newest = NULL;
+  for (guint i = 0; durable && i < disk->commits->len; i++) {
+    const GPtrArray *commit = g_ptr_array_index(disk->commits, i);
+    for (guint j = 0; j < commit->len; j++) {
+      Undo *undo = g_ptr_array_index(commit, j);
+      if (undo->kind == UNDO_CHUNK && is_up_to(&undo->chunk, limit) &&
+          g_hash_table_add(undone, &undo->chunk.version) && undo->old_chunk != NULL &&
+          (newest == NULL || undo->chunk.version > newest->version))
+        newest = undo->old_chunk;
+    }
+  }
+  const QfsChunk first = {.object = limit->object, .index = limit->index};
+  for (GTreeNode *at = g_tree_lower_bound(disk->chunks, &first);
+       at != NULL && is_up_to(g_tree_node_value(at), limit); at = g_tree_node_next(at)) {
+    const QfsChunk *row = g_tree_node_value(at);
+    if (!g_hash_table_contains(undone, &row->version) &&
+        (newest == NULL || row->version > newest->version))
+      newest = row;
+  }
+  return newest;
+}
+
 GTreeNode *mem_disk_rows_after(const MemDisk *disk, const char *key) {
   QfsRecord probe_record = {.key = (char *)key};
   MemRow probe = {.record = &probe_record};

@@ -139,6 +139,9 @@ const MemIntent *mem_disk_intent(const MemDisk *disk, guint64 id);
 /* Returns the record that `key` would have after the loss of all commits that are not yet
  * durable, or NULL. */
 const QfsRecord *mem_disk_durable_record(const MemDisk *disk, const char *key);
+/* Returns the newest row of the same chunk as `limit` whose version is not above that of `limit`, or
+ * NULL. With `durable`, the commits that are not yet durable count as lost. */
+const QfsChunk *mem_disk_chunk_up_to(const MemDisk *disk, const QfsChunk *limit, gboolean durable);
 
 /* These functions change rows within the open transaction. Passing NULL for `record` or
  * `records` removes the row. */

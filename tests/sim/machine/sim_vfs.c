@@ -170,6 +170,14 @@ static void apply_torn(SimVolume *volume, GByteArray *to, const Change *change) 
   }
 }
 
+/* Returns TRUE if change `i` empties a WAL that is then written again. The store syncs that step
+ * (empty_log in checkpoint.c, which this file system bypasses), so no later write can outlast it. */
+static gboolean is_reused_log(const File *file, guint i) {
+  const Change *change = file->changes->pdata[i];
+  return change->data == NULL && change->at == 0 && i + 1 < file->changes->len &&
+         g_str_has_suffix(file->path, "-wal");
+}
+
 static void lose_file(SimVolume *volume, File *file) {
   if (!file->present && sim_random_percent(&volume->random, 50)) {
     file->stable_present = FALSE;
@@ -178,7 +186,9 @@ static void lose_file(SimVolume *volume, File *file) {
   guint keep = sim_random_below(&volume->random, 101);
   for (guint i = 0; i < file->changes->len; i++) {
     const Change *change = file->changes->pdata[i];
-    if (change->dropped || !sim_random_percent(&volume->random, keep))
+    if (change->dropped)
+      continue;
+    if (!sim_random_percent(&volume->random, keep) && !is_reused_log(file, i))
       continue;
     if (change->data != NULL && sim_random_percent(&volume->random, 30))
       apply_torn(volume, file->stable, change);
