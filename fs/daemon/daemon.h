@@ -22,6 +22,8 @@ typedef struct {
  * output and returns FALSE on failure. */
   gboolean (*print)(const char *text);
   void (*print_error)(const char *format, ...) G_GNUC_PRINTF(1, 2);
+  /* Writes to standard error, which the daemon shares with the command until it is ready. */
+  void (*print_warning)(const char *format, ...) G_GNUC_PRINTF(1, 2);
   /* Called in the parent when it starts and stops waiting for the report. May be NULL. */
   void (*set_waiting)(gboolean waits);
   /* Called in the parent with each line of qfs_daemon_progress. May be NULL. */

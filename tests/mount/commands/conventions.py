@@ -125,7 +125,7 @@ def with_snapshot():
 
 
 def with_second():
-    run("mount", "--reuse", "-o", f"store={TARGET},nodes=1", SECOND)
+    run("mount", "--reuse", "-o", f"store={TARGET}", SECOND)
 
 
 def without_second():
@@ -149,7 +149,7 @@ COMMANDS = {
     "mount": Command(
         None,
         [
-            (CHANGES, without_second, ["-o", f"store={TARGET},nodes=1", SECOND]),
+            (CHANGES, without_second, ["-o", f"store={TARGET}", SECOND]),
             (CHANGES, with_second, ["--reuse", "-o", f"store={TARGET}", SECOND]),
         ],
     ),

@@ -53,7 +53,7 @@ is "$(setting history) $(setting scrub_interval)" "30d 0" \
   "a read-only mount uses its settings unless they would remove snapshots"
 passes "the automatic snapshots survive refused, failed and read-only mounts with history=0" has_automatic
 fails_with 1 "mounted read-only" "config cannot change a read-only mount" config history=2d
-has "$(cat "$work/out")" "ignores settings that could delete snapshots: history=0" \
+has "$(cat "$work/log")" "ignores settings that could delete snapshots: history=0" \
   "a read-only mount lists the settings that it ignores"
 for command in gc scrub; do
   fails_with 1 "without '-o ro'" "$command explains that it needs a writable mount" "$QUORUMFS" "$command" "$mnt"

@@ -15,7 +15,11 @@ up() { # MOUNTPOINT [OPTIONS]
   mnt=$1 store=$1.store mount_store "$(options_of "$1")${2:+,$2}" || exit 1
 }
 down() { "$QUORUMFS" umount "$1" >/dev/null; }
-copy() { "$QUORUMFS" copy "$@" 2>&1; }
+# Each mount of a store in etcd may warn about that cluster, which test_etcd_mounting.sh checks.
+copy() {
+  "$QUORUMFS" copy "$@" 2>&1 | grep -vE '^quorumfs: warning: (etcd .* can return stale data|this store compacts)'
+  return "${PIPESTATUS[0]}"
+}
 trees() { python3 "$top/tests/mount/commands/copy_trees.py" "$@" 2>&1; }
 old_put() { # PATH: puts a value with an old timestamp, and prints the file's content afterwards.
   mkdir -p "${1%/*}" && "$QUORUMFS" put -q --timestamp 5 "$1" old 2>/dev/null

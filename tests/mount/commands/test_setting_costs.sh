@@ -12,7 +12,11 @@ done
 mount_store nodes=2,snapshot_interval=100ms,history=0 || exit 1
 is "$(status_number replicas)" 2 "two nodes keep two copies"
 is "$(status_number disk_live_bytes)" 0 "an empty store has no live data"
-has "$(cat "$work/out")" "cannot tolerate a node failure" "the mount warns about a layout that tolerates no failure"
+has "$(cat "$work/log")" "cannot tolerate a node failure" "the mount warns about a layout that tolerates no failure"
+passes "the warning is not part of the confirmation" not grep -q warning "$work/out"
+has "$("$QUORUMFS" mount -q -o ephemeral,nodes=1 "$work/quiet" 2>&1 >/dev/null)" "cannot tolerate a node failure" \
+  "a quiet mount prints the warning on standard error"
+"$QUORUMFS" umount -q "$work/quiet"
 
 random_bytes $((2 << 20)) >"$mnt/file"
 fails_with 1 "add --force" "config refuses a size that makes writes fail" "$QUORUMFS" config "$mnt" size=1M

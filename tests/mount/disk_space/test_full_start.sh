@@ -15,8 +15,9 @@ for end in unmount_store kill_daemon; do
   echo "$end" >"$mnt/short"
   $end
   for disk in "${disks[@]}"; do cat /dev/zero >"$disk/ballast" 2>/dev/null; done
+  : >"$work/log"
   mount_store || exit 1
-  has "$(cat "$work/out")" "CANNOT WRITE: the disks are full" "after $end: mount says that the disks are full"
+  has "$(cat "$work/log")" "CANNOT WRITE: the disks are full" "after $end: mount says that the disks are full"
   is "$(cat "$mnt/short")" "$end" "after $end: a small file can be read from full disks"
   passes "after $end: a large file can be read from full disks" cmp "$work/long" "$mnt/long"
   passes "after $end: a file can be deleted from full disks" rm "$mnt/long"

@@ -22,11 +22,13 @@ has "$said" "compacts the history of the whole etcd cluster" "it says that the s
 has "$said" "config $mnt compact=0" "and how to turn that off"
 has "$(cat "$mnt/.quorumfs/log")" "compacts the history" "the log says so too, because a mount can be quiet"
 for case in "an existing store:prefix=/quorumfs" "a new store with compact=0:prefix=/quorumfs-kept,compact=0"; do
+  : >"$work/log"
   mount_host other "${case#*:}" || exit 1
-  passes "the mount of ${case%:*} does not say so" not grep -q compacts "$work/out"
+  passes "the mount of ${case%:*} does not say so" not grep -q compacts "$work/out" "$work/log"
   unmount_host other
 done
-is "$(sed -n 's/^warning: //p' <<<"$said")" "$(jq -r '.warning // ""' "$mnt/.quorumfs/status.json")" \
+warning=$(sed -n '/ compacts /d; s/^quorumfs: warning: //p' <<<"$said")
+is "$warning" "$(jq -r '.warning // ""' "$mnt/.quorumfs/status.json")" \
   "mount prints the same warning about etcd's version as status.json"
 passes "the mount table shows the source etcd and noatime" grep -q "^etcd $mnt fuse.quorumfs .*noatime" /proc/mounts
 echo blue >"$mnt/colour"
