@@ -148,7 +148,7 @@ char *qfs_range_describe(const QfsRange *range) {
   if (range->unit == QFS_UNIT_BYTES)
     return g_strdup_printf("a size such as 500M or 1.5G, from %s to %s", min, max);
   return g_strdup_printf(
-      "a duration from %s to %s, in whole %s; it needs a unit (ms, s, m, h, d or w)", min, max,
+      "a duration from %s to %s, in whole %s and with a unit (ms, s, m, h, d or w)", min, max,
       range->unit == QFS_UNIT_SECONDS ? "seconds" : "milliseconds");
 }
 

@@ -29,10 +29,14 @@ char *qfs_deadline_text(gint64 deadline_ms) {
 
 gint64 qfs_deadline_parse(const char *text) {
   g_auto(GStrv) parts = g_strsplit(text != NULL ? text : "", ".", 2);
-  guint64 seconds, rest;
-  return g_strv_length(parts) == 2 && strlen(parts[1]) == 3 &&
-                 g_ascii_string_to_unsigned(parts[0], 10, 0, SECONDS_MAX, &seconds, NULL) &&
-                 g_ascii_string_to_unsigned(parts[1], 10, 0, 999, &rest, NULL)
-             ? (gint64)(seconds * 1000 + rest)
-             : 0;
+  guint64 seconds;
+  if (parts[0] == NULL || !g_ascii_string_to_unsigned(parts[0], 10, 0, SECONDS_MAX, &seconds, NULL))
+    return 0;
+  const char *digit = parts[1] != NULL ? parts[1] : "0";
+  if (*digit == '\0' || digit[strspn(digit, "0123456789")] != '\0')
+    return 0;
+  gint64 deadline_ms = (gint64)seconds * 1000;
+  for (int weight = 100; weight > 0 && *digit != '\0'; weight /= 10)
+    deadline_ms += weight * (*digit++ - '0');
+  return deadline_ms;
 }

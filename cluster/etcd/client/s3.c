@@ -30,7 +30,7 @@ static gboolean read_url(S3Account *account, const char *url, GError **error) {
 }
 
 static gboolean read_key_file(S3Account *account, const char *path, GError **error) {
-  g_autofree char *text = login_read_secret("chunks_key_file", path, error);
+  g_autofree char *text = login_read_secret("s3_key_file", path, error);
   if (text == NULL)
     return FALSE;
   const char *colon = strchr(text, ':');

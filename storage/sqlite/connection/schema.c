@@ -4,10 +4,11 @@
  * (replica.db-shm). The data of large values is in replica.db-data (chunk_file.h). The database
  * header holds QFS_SCHEMA_APPLICATION_ID, and the schema version as user_version. A file with
  * another id or an unsupported version is refused and left unchanged. Every page ends with a
- * checksum (page_checksum.h), so the shell must not be used to change a replica.
+ * checksum (page_checksum.h), so the shell must not be used to change a replica. Without
+ * immutable=1, even a query would checkpoint the WAL of a crashed replica, and break the checksums.
  *
- *   sqlite3 replica.db "select dir, name, data from record where name = 'colour'"
- *   sqlite3 replica.db "select * from keys"
+ *   sqlite3 'file:replica.db?immutable=1' "select dir, name, data from record where name = 'colour'"
+ *   sqlite3 'file:replica.db?immutable=1' "select * from keys"
  *
  * SQLite's integers are signed, whereas quorumfs uses unsigned 64-bit numbers. Most are stored
  * with the same bit pattern and are compared only in C. Values below 2^63, including every

@@ -79,7 +79,7 @@ is "$(config --json | python3 -c \
 fails_with 2 "invalid setting history=-1d: expected a duration" "config rejects a negative duration" \
   config size=1M history=-1d
 fails_with 2 "did you mean 'history'?" "config suggests a similar setting" config size=1M histroy=1d
-fails_with 2 "needs a unit" "config rejects a duration without a unit" config size=1M history=7
+fails_with 2 "with a unit" "config rejects a duration without a unit" config size=1M history=7
 fails_with 2 "nodes is a mount option" "config rejects a mount option" config nodes=7
 fails_with 2 "expected history=VALUE" "config rejects a setting without a value" config size=1M history
 is "$(config history)" "$(setting history)" "config NAME prints one setting"
@@ -144,7 +144,7 @@ change history=92d
 "$QUORUMFS" copy -q "$mnt" "$work/copy"
 change --force size=1M
 fails_with 1 "inherits the limit of the source" "copy explains why a new target is full" \
-  "$QUORUMFS" copy "$mnt" "store=$work/limited,nodes=1,timeout=${request_timeout_ms}ms"
+  "$QUORUMFS" copy "$mnt" "store=$work/limited,timeout=${request_timeout_ms}ms"
 unmount_store
 before=$(saved_files)
 fails_with 2 "history=0 would change the source" "copy refuses settings for the source" \

@@ -12,6 +12,12 @@ done
 "$QUORUMFS" put -q "$mnt/lease" x --ttl 1h && "$QUORUMFS" put -q "$mnt/plain" x
 is "$(date +%s.%3N -d "$("$QUORUMFS" get --json "$mnt/lease" | jq -r .expires)")" \
   "$(getfattr --absolute-names --only-values -n user.quorumfs.expires "$mnt/lease")" "get --json shows the deadline"
+later=$(($(date +%s) + 3600))
+for given in "$later $later.000" "$later.5 $later.500" "$later.123456789 $later.123"; do
+  setfattr -n user.quorumfs.expires -v "${given% *}" "$mnt/lease"
+  is "$(getfattr --absolute-names --only-values -n user.quorumfs.expires "$mnt/lease")" "${given#* }" \
+    "a deadline can have any number of decimal places"
+done
 is "$("$QUORUMFS" get --json "$mnt/plain" | jq 'has("expires")')" false "a key without one has no such member"
 
 "$QUORUMFS" watch --json -n 1 "$mnt/mark" >"$work/mark" &

@@ -2,11 +2,17 @@
 # Goal: no setting costs data or service silently.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
-# mount_quietly OPTIONS: mounts in the background, as fstab does.
-mount_quietly() { "$QUORUMFS" mount -q -o "store=$store,timeout=1m,$1" "$mnt" && status_number pid >>"$work/pids"; }
+# mount_quietly OPTIONS: mounts in the background, as fstab does. It leaves out the warning about the two nodes.
+mount_quietly() {
+  "$QUORUMFS" mount -q -o "store=$store,timeout=1m,$1" "$mnt" 2>"$work/warnings"
+  local status=$?
+  grep -v "cannot tolerate a node failure" "$work/warnings" >&2
+  [ $status -eq 0 ] || return $status
+  status_number pid >>"$work/pids"
+}
 
 for option in history timeout snapshot_interval tombstone_grace engine=etcd,lease; do
-  fails_with 2 "needs a unit" "$option needs a unit" mount_quietly "$option=100"
+  fails_with 2 "with a unit" "$option needs a unit" mount_quietly "$option=100"
 done
 # History stays off at first, because a snapshot during the write would add a second warning.
 mount_store nodes=2,snapshot_interval=100ms,history=0 || exit 1
@@ -24,7 +30,8 @@ is "$("$QUORUMFS" config "$mnt" size)" 0 "the refused size is not set"
 fails_with 0 "no space for writes" "config --force sets such a size, with a warning" \
   "$QUORUMFS" config --force "$mnt" size=1M
 unmount_store
-has "$(mount_quietly size=1M 2>&1 && echo mounted)" $'take 2.0 MiB\nmounted' "a mount warns about such a size"
+said=$(mount_quietly size=1M 2>&1) || not_ok "a mount accepts such a size"
+has "$said" "take 2.0 MiB" "a mount warns about such a size"
 "$QUORUMFS" umount "$mnt" >/dev/null
 
 mount_store size=0,history=1d || exit 1

@@ -24,6 +24,11 @@ start_watch() { # DIRECTORY ARGUMENT...
   mkdir -m 755 "$writer/$1"
 }
 
+watch -n 1 "$mnt/mistyped" >/dev/null 2>"$work/mistyped.err" &
+passes "watch remarks that its path is missing" within 60 grep -qs "mistyped does not exist yet" "$work/mistyped.err"
+touch "$writer/mistyped"
+wait $!
+
 start_watch exec -n 4 --exec 'printf "%s\n" "$QUORUMFS_CHANGE|$QUORUMFS_PATH|$QUORUMFS_NEW_PATH"'
 name=exec/d/$'$(exit 1); "a\n\\b\xff'
 mkdir "$writer/exec/d"
@@ -304,6 +309,7 @@ check_lost_change() { # TOP LEVELS NAME
   watch_bottom since "$mnt/$1" --since now
   has "$seen" "1 progress,quorumfs: watch: the token is too old: the path" "$1: --since ends"
   watch_bottom other "$mnt/$1/other" --since now -n 1 --exec 'echo "$QUORUMFS_CHANGE"'
+  seen=${seen/quorumfs: watch: * does not exist yet,/}
   is "$seen" "0 progress,mkdir" "$1: --since ignores a lost change that lies elsewhere"
   if needs_root "$1: another user's watch reports the loss"; then
     launcher=(setpriv --reuid 65534 --regid 65534 --clear-groups)

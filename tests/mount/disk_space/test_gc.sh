@@ -28,6 +28,7 @@ is "$("$QUORUMFS" gc "$mnt")" "purged 200 tombstones" "gc purges the tombstones"
 is "$(tombstones)" 0 "no tombstone is left in any replica"
 is "$(find "$mnt/d" -type f | wc -l)" 100 "gc keeps the files that were not deleted"
 has "$(cat "$mnt/.quorumfs/gc")" "200 tombstones purged" ".quorumfs/gc reports the last run"
+has "$("$QUORUMFS" gc --dry-run --json "$mnt")" '"reclaimed_chunks":null' "a dry run has the same members"
 is "$("$QUORUMFS" gc --json "$mnt")" '{"command":"gc","purged_tombstones":0,"reclaimed_chunks":0}' \
   "gc --json reports its counts"
 

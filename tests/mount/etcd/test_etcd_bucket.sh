@@ -17,6 +17,7 @@ signed=$chunks,s3_region=eu-test-1,s3_key_file=$work/s3.key
 mount_is_refused "$etcd,s3=$server/bucket,s3_key_file=$work/s3.key" s3_cacert= \
   "mount refuses an object store with an untrusted certificate"
 mount_is_refused "$etcd,$chunks" "s3_key_file=" "mount fails without S3 credentials"
+mount_is_refused "$etcd,$signed,s3_key_file=$work/missing" "s3_key_file: " "a missing key file is named by its option"
 mount_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
 mount_is_refused "$etcd,$signed,s3=$server/absent" "does not exist" "mount fails if the bucket does not exist"
 echo 1 403 AccessDenied >"$work/fault"

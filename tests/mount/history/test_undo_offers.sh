@@ -17,6 +17,9 @@ offer_gives app/conf bad "without a snapshot, a ctime only leads to an offer" 0 
 mkdir papers && touch papers/{1..5} papers/lock && rm papers/lock && sleep 2.1 && rm -r papers
 is "$(q undelete --json papers 2>&1 | jq -c '[.choices[].deletions] | . == (sort | reverse) and length > 1')" true \
   "the offers begin with the largest removal"
+mkdir twins && touch twins/{a,b}{1,2} && rm twins/a? && sleep 2.1 && rm twins/b?
+is "$(q undelete --json twins 2>&1 | jq -c '[.choices[].names[0]]')" '["b1","a1"]' \
+  "of two equal removals, the later one is offered first"
 
 echo kept | tee remounted >purged && rm remounted purged
 cd / && unmount_store && mount_store $options && cd "$mnt" || exit 1

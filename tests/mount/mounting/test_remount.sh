@@ -75,4 +75,10 @@ mkdir "$mnt"
 passes "quorumfs mounts when it is called with the arguments of mount.fuse" "$QUORUMFS" "$store" "$mnt" -o rw 9>&-
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 passes "umount keeps a mount point that the user created" test -d "$mnt"
+
+mount_it -o "store=$store"
+kill_it
+mount_it -o "store=$store,auto_unmount"
+kill_it
+passes "auto_unmount removes a mount that has replaced a dead one" within 60 not is_mounted
 finish
