@@ -105,11 +105,11 @@ def print_all(data, wanted, bulk_wanted):
         print("failed: " + problem)
 
 
-# The groups of the chart: (case, title, [(peer, label)]).
+# The groups of the chart: (case, title, [(peer, label)]). A plain overwrite is left out, because ext4 waits for its
+# disk there, which flatters the others.
 PLAIN, OWN = ("ext4", "plain directory"), ("quorumfs", "quorumfs")
 PLOTTED = [
     ("get", "Read a small value", [PLAIN, OWN, ("Redis everysec", "Redis")]),
-    ("put", "Overwrite it", [PLAIN, OWN, ("Redis everysec", "Redis")]),
     ("put-new", "Create a new one", [PLAIN, OWN, ("Redis everysec", "Redis")]),
     ("put-durable", "Overwrite one and sync it to disk", [PLAIN, OWN, ("Redis always", "Redis")]),
 ]
