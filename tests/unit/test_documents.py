@@ -21,6 +21,7 @@ README_MAX_LINES = 140  # About two screens.
 EXAMPLE_MAX_COLUMNS = 100
 README_MAX_WORDS = 950
 MANUAL_MAX_WORDS = 11500  # Of its source, as `wc -w` counts them.
+CHANGELOG_MAX_WORDS = 5000
 PROMISES_MAX_WORDS = 600  # One page.
 STATEMENT_MAX_WORDS = 80
 NUMBER = r'<a id="s(\d+)">\[S\1\]</a>'
@@ -281,6 +282,7 @@ def main():
     )
     check("the README is short", [] if readme_words <= README_MAX_WORDS else [f"it has {readme_words} words"])
     check("the manual is short", [] if manual_words <= MANUAL_MAX_WORDS else [f"it has {manual_words} words"])
+    check("the changelog is short", too_long([texts[f"{GUIDES}/CHANGELOG.md"]], CHANGELOG_MAX_WORDS))
     check("each command in the manual begins with its purpose and an example", commands_without_example(manual))
     check("the contract with the kernel is short", too_long([texts[KERNEL_CONTRACT]], KERNEL_CONTRACT_MAX_WORDS))
     check(
