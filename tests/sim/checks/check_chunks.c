@@ -112,6 +112,17 @@ static gboolean has_durable_row(Sim *sim, guint node, const QfsChunk *row) {
   }
 }
 
+/* Returns TRUE if a fault has silently removed `row`. The node stays in sync until a scrub notices. */
+static gboolean was_removed(const SimDisk *disk, const QfsChunk *row) {
+  for (guint i = 0; i < disk->lost_chunks->len; i++) {
+    const QfsChunk *lost = disk->lost_chunks->pdata[i];
+    if (qfs_object_equal(lost->object, row->object) && lost->index == row->index &&
+        lost->version == row->version)
+      return TRUE;
+  }
+  return FALSE;
+}
+
 /* Returns TRUE if some node has a later version of the key that does not need `row`. The nodes may
  * then have discarded the row. */
 static gboolean is_obsolete(Sim *sim, const QfsRecord *record, const QfsChunk *row) {
@@ -130,7 +141,7 @@ static void check_durable_row(Sim *sim, const SimOp *op, const QfsRecord *record
   const guint quorum = sim_write_quorum(sim);
   guint n = 0;
   for (guint i = 1; i <= sim->nodes_all && n < quorum; i++)
-    n += sim->disk[i].lost || has_durable_row(sim, i, row);
+    n += sim->disk[i].lost || was_removed(&sim->disk[i], row) || has_durable_row(sim, i, row);
   SIM_CHECK(
       sim, n >= quorum || is_obsolete(sim, record, row),
       "chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of %s@%" G_GUINT64_FORMAT
