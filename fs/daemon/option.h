@@ -21,8 +21,6 @@ gboolean qfs_option_fail(GError **error, const char *format, ...) G_GNUC_PRINTF(
 const QfsOption *qfs_option_find(const char *name);
 /* Returns the engines to which `option` applies. */
 QfsOptionScope qfs_option_scope(const QfsOption *option);
-/* Returns the unit of a numeric option, and QFS_UNIT_SWITCH for any other. */
-QfsUnit qfs_option_unit(const QfsOption *option);
 /* Appends the names of all options to `names`. The strings are static. */
 void qfs_option_list_names(GPtrArray *names);
 

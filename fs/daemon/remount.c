@@ -24,8 +24,7 @@ static char *owner_of(const char *dir) {
 /* Returns the options saved in `dir`, newly allocated, or NULL if they are missing or damaged. */
 static char *read_options(const char *dir) {
   g_autofree char *path = file_in(dir), *owner = owner_of(dir);
-  g_autofree char *saved = qfs_checked_file_read(path, owner);
-  return saved != NULL ? qfs_options_upgrade(saved) : NULL;
+  return qfs_checked_file_read(path, owner);
 }
 
 /* Returns the directory that holds the saved options of an etcd mount. Its name includes the

@@ -12,7 +12,7 @@
  *   that timestamp too.
  * - ENODATA: nothing was read, the file had no stored version, or it was opened without
  *   O_DIRECT.
- * - ENOTTY: the file is not on a quorumfs mount, or the daemon predates this ioctl.
+ * - ENOTTY: the file is not a live file of a quorumfs mount.
  */
 #pragma once
 

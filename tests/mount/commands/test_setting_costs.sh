@@ -57,8 +57,4 @@ done
 sed -i '1d; s/^snapshot_interval=.*/snapshot_interval=250/' "$store/store.conf"
 mount_store || exit 1
 is "$("$QUORUMFS" config "$mnt" snapshot_interval)" 250ms "a saved setting needs no unit"
-kill_daemon
-printf timeout=%d 30000 >"$store/options"
-passes "a saved option needs no unit" "$QUORUMFS" mount -q "$mnt"
-"$QUORUMFS" umount "$mnt" >/dev/null
 finish
