@@ -10,7 +10,7 @@ static const struct fuse_lowlevel_ops *live_ops(fuse_req_t req) {
   return &((const QfsFs *)fuse_req_userdata(req))->history->live_ops;
 }
 
-/* Defines the dispatcher of one FUSE operation. If the request is for a snapshot inode and
+/* Defines route_OPERATION, the dispatcher of one FUSE operation. If the request is for a snapshot inode and
  * snapshots have no handler for the operation, the reply is `error`. */
 #define ROUTE(operation, inos, error, parameters, ...)                                             \
   static void route_##operation parameters {                                                       \
@@ -104,14 +104,42 @@ void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
     g_once_init_leave(&once, 1);
   }
   fs->history->live_ops = *ops;
-#define USE(operation) (ops->operation = route_##operation)
-  USE(lookup), USE(getattr), USE(readlink), USE(forget), USE(forget_multi);
-  USE(open), USE(read), USE(lseek), USE(release), USE(poll), USE(fsync), USE(ioctl);
-  USE(opendir), USE(readdir), USE(readdirplus), USE(releasedir), USE(fsyncdir);
-  USE(getxattr), USE(listxattr), USE(setxattr), USE(removexattr), USE(setattr);
-  USE(mkdir), USE(rmdir), USE(create), USE(mknod), USE(symlink), USE(unlink), USE(rename),
-      USE(link), USE(copy_file_range);
+  ops->lookup = route_lookup;
+  ops->getattr = route_getattr;
+  ops->readlink = route_readlink;
+  ops->forget = route_forget;
+  ops->forget_multi = route_forget_multi;
+  ops->open = route_open;
+  ops->read = route_read;
+  ops->lseek = route_lseek;
+  ops->release = route_release;
+  ops->poll = route_poll;
+  ops->fsync = route_fsync;
+  ops->ioctl = route_ioctl;
+  ops->opendir = route_opendir;
+  ops->readdir = route_readdir;
+  ops->readdirplus = route_readdirplus;
+  ops->releasedir = route_releasedir;
+  ops->fsyncdir = route_fsyncdir;
+  ops->getxattr = route_getxattr;
+  ops->listxattr = route_listxattr;
+  ops->setxattr = route_setxattr;
+  ops->removexattr = route_removexattr;
+  ops->setattr = route_setattr;
+  ops->mkdir = route_mkdir;
+  ops->rmdir = route_rmdir;
+  ops->create = route_create;
+  ops->mknod = route_mknod;
+  ops->symlink = route_symlink;
+  ops->unlink = route_unlink;
+  ops->rename = route_rename;
+  ops->link = route_link;
+  ops->copy_file_range = route_copy_file_range;
   /* Only a store that several hosts share keeps locks, which a FLUSH releases. */
-  if (fs->sharing->forwards_locks)
-    USE(flush), USE(getlk), USE(setlk), USE(flock);
+  if (fs->sharing->forwards_locks) {
+    ops->flush = route_flush;
+    ops->getlk = route_getlk;
+    ops->setlk = route_setlk;
+    ops->flock = route_flock;
+  }
 }

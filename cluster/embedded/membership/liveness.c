@@ -52,13 +52,18 @@
 #define SUSPICION_RESET_US (30 * G_USEC_PER_SEC)
 #define HUNG_US (600 * G_USEC_PER_SEC)
 
+static gint64 request_timeout_us(const QfsCoordinator *c) {
+  return (gint64)c->config.timeout_ms * 1000;
+}
+
+/* A silent node is suspected after half of the timeout, which leaves a request the other half. */
 static gint64 suspect_after_us(const QfsCoordinator *c) {
-  return (gint64)c->config.timeout_ms * 500;
+  return request_timeout_us(c) / 2;
 }
 
 /* Returns the interval between heartbeats. */
 static gint64 beat_us(const QfsCoordinator *c) {
-  return (gint64)c->config.timeout_ms * 100;
+  return request_timeout_us(c) / 10;
 }
 
 /* Returns the response time above which a node is assumed to be waiting for its disk. */

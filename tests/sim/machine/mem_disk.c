@@ -1,5 +1,6 @@
 /* mem_disk.c - implements the in-memory disk with its indexes and its undo log. */
 #include "mem_disk.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/protocol/placement.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/salvage/salvage.h"
@@ -521,8 +522,9 @@ static void remove_rows_on_corrupt_pages(MemDisk *disk) {
 /* Follows add_rows_of_peer in storage/sqlite/salvage/salvage_census.c. `added` is the set of the keys so far. */
 static void add_names(MemDisk *disk, const MemDisk *peer, const QfsView *view, GHashTable *added) {
   const guint node = peer->meta.node;
-  const guint64 valid_up_to = qfs_node_set_has(view->in_sync, node) ||
-                                      qfs_node_set_count(view->in_sync) <= view->replicas / 2
+  const gboolean is_below_write_quorum =
+      qfs_node_set_count(view->in_sync) < qfs_write_quorum(view->replicas);
+  const guint64 valid_up_to = qfs_node_set_has(view->in_sync, node) || is_below_write_quorum
                                   ? G_MAXUINT64
                                   : view->left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
   for (GTreeNode *n = g_tree_node_first(peer->rows); n != NULL; n = g_tree_node_next(n)) {
@@ -584,10 +586,12 @@ QfsNodeSet mem_disk_find_names(MemDisk *disk, MemDisk *const *peers, QfsNodeSet 
         (qfs_node_set_has(view.base, i) && view.left_mark[i - 1] < QFS_MARK_FILLING(0)))
       needed |= QFS_NODE_BIT(i) & ~evicted;
   const gboolean is_needed = (evicted & own) == 0 && qfs_view_relies_on(&view, disk->meta.node);
-  const gboolean may_have_lost =
-      is_needed &&
-      qfs_node_set_count((view.base | view.in_sync) & ~(needed & found)) >=
-          CLAMP(qfs_node_set_count(view.in_sync), view.replicas / 2 + 1, view.replicas);
+  /* A durable row is on a write quorum, and on every in-sync node up to the number of replicas. It
+   * may be lost if that many nodes cannot be consulted. */
+  const guint durable_copies =
+      CLAMP(qfs_node_set_count(view.in_sync), qfs_write_quorum(view.replicas), view.replicas);
+  const guint unconsulted = qfs_node_set_count((view.base | view.in_sync) & ~(needed & found));
+  const gboolean may_have_lost = is_needed && unconsulted >= durable_copies;
   if (is_needed && view.replicas > 1 && (needed & ~found & ~own) != 0 &&
       (may_have_lost || qfs_view_may_have_recent_writes(&view, disk->meta.node)))
     return needed & ~found & ~own;
