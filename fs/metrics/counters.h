@@ -13,7 +13,7 @@ typedef struct {
   /* Label in the status text if the counter is about corruption; otherwise NULL. */
   const char *damage;
   const char *metric; /* Prometheus metric name without "quorumfs_"; NULL if not exported. */
-  /* Prometheus labels including the braces, or "" if the metric has none. */
+  /* Prometheus labels including the braces, or NULL if the metric has none. */
   const char *labels;
   /* Prometheus help text. It is NULL if the counter is not exported, or if it shares its metric
    * with the previous row of the table and differs only in its labels. */
