@@ -1,7 +1,7 @@
 /* etcd_options.c - checks the combination of the etcd engine's mount options. See etcd_options.h. */
 #include "fs/daemon/etcd_options.h"
 
-#include "fs/daemon/option.h"
+#include "fs/daemon/option_table.h"
 
 /* Checks the TLS options. Either all endpoints use TLS or none does, because one unencrypted
  * endpoint would defeat the protection of the others. */

@@ -1,7 +1,7 @@
 /* files.c - lookups, reads and extended attributes of files in a snapshot. An open file is
  * represented by a HistoryFile that holds the complete record. */
 #include "fs/history/history_private.h"
-#include "fs/inode/users.h"
+#include "fs/inode/call_and_handle.h"
 #include "fs/open_files/io_call.h"
 #include "fs/util/time_xattrs.h"
 #include "storage/record/xattrs.h"

@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "fs/inode/users.h"
+#include "fs/inode/call_and_handle.h"
 
 /* Restricts the change `request` to the directories among the call's inodes. */
 void qfs_dir_identity_expect_locked(const QfsCall *call, QfsRequest *request);

@@ -1,7 +1,7 @@
 /* parking.h - calls that wait in the queue of an inode (fs/open_files/call.h). */
 #pragma once
 
-#include "fs/inode/users.h"
+#include "fs/inode/call_and_handle.h"
 
 QfsCall *qfs_call_ref(QfsCall *call);
 void qfs_call_unref(QfsCall *call);

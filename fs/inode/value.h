@@ -22,7 +22,7 @@
  */
 #pragma once
 
-#include "fs/inode/users.h"
+#include "fs/inode/call_and_handle.h"
 
 /* Records that the version with `timestamp` has started a new value. */
 void qfs_value_replaced_locked(QfsInode *inode, guint64 timestamp);

@@ -45,7 +45,7 @@ static gboolean leaves_home_unsynced(const QfsQuorumTxn *t, const QfsRecord *bas
   return qfs_txn_owner_of(&t->txn, base->object) != NULL;
 }
 
-gboolean qfs_chunks_may_move(QfsQuorumTxn *t) {
+gboolean qfs_chunks_require_durable(QfsQuorumTxn *t) {
   const QfsTxn *txn = &t->txn;
   if (txn->n_writes == 1) {
     const gboolean is_staged =

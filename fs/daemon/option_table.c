@@ -1,6 +1,6 @@
-/* option.c - the names, types, ranges, defaults and help texts of the mount options. See
- * option.h. */
-#include "fs/daemon/option.h"
+/* option_table.c - the names, types, ranges, defaults and help texts of the mount options. See
+ * option_table.h. */
+#include "fs/daemon/option_table.h"
 
 #include <netdb.h>
 #include <string.h>
@@ -61,7 +61,7 @@ struct QfsOption {
 
 /* A row whose member has another type than its kind requires does not compile. */
 #define AT(kind, member)                                                                           \
-  kind, .offset = _Generic(((QfsOptions *)NULL)->member, kind##_TYPE : offsetof(QfsOptions, member))
+  kind, .offset = _Generic(((QfsOptions *)NULL)->member, kind##_TYPE: offsetof(QfsOptions, member))
 #define EMBEDDED(kind, member) AT(kind, member), .scope = QFS_FOR_EMBEDDED
 #define LAYOUT(kind, member) EMBEDDED(kind, member), .describes_store = TRUE
 #define ETCD(kind, member) AT(kind, engine.etcd.member), .scope = QFS_FOR_ETCD

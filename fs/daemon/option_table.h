@@ -1,4 +1,4 @@
-/* option.h - the table of the options that describe one mount, and the help text that is
+/* option_table.h - the table of the options that describe one mount, and the help text that is
  * generated from it. The options that describe the store are in cluster/settings.h.
  *
  * Errors: errors are in the domain QFS_OPTIONS_ERROR. A message never quotes a URL or a user

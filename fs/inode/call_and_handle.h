@@ -1,4 +1,4 @@
-/* users.h - the calls and handles that an inode lists. fs/open_files creates and ends them. */
+/* call_and_handle.h - the calls and handles that an inode lists. fs/open_files creates and ends them. */
 #pragma once
 
 #include "fs/fuse/sharing.h"
