@@ -268,7 +268,7 @@ static void list_current(QfsCoordinator *c, QfsOp *op);
 
 /* Returns TRUE if the listing may continue. Otherwise the request has been answered with an
  * error. */
-static gboolean goes_on(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
+static gboolean require_ok(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   status = unless_ended(c, op, status);
   if (status != QFS_OK && op->request != NULL)
     qfs_op_finish(c, op, status);
@@ -289,7 +289,7 @@ static void complete_links(QfsCoordinator *c, QfsOp *op);
 static void linked_file_found(QfsCoordinator *c, QfsStatus status, QfsRecord *file, gpointer data) {
   QfsOp *op = data;
   List *list = op->extra;
-  if (goes_on(c, op, QFS_OK)) {
+  if (require_ok(c, op, QFS_OK)) {
     g_autoptr(QfsRecord) link = list->page->pdata[list->next];
     QfsRecord *completed = list->page->pdata[list->next++] = qfs_record_copy(link);
     completed->birth = status == QFS_OK && file != NULL ? file->birth : link->birth;
@@ -371,7 +371,7 @@ static void historical_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *re
                               gboolean more, gpointer data) {
   QfsOp *op = data;
   List *list = op->extra;
-  if (goes_on(c, op, status)) {
+  if (require_ok(c, op, status)) {
     guint64 until;
     const QfsRecord *last = more ? records->pdata[records->len - 1] : NULL;
     g_autofree char *key = last != NULL ? qfs_history_key_original(last->key, &until) : NULL;
@@ -389,7 +389,7 @@ static void current_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *recor
                            gpointer data) {
   QfsOp *op = data;
   List *list = op->extra;
-  if (goes_on(c, op, status)) {
+  if (require_ok(c, op, status)) {
     for (guint i = 0; i < records->len; i++)
       if (existed_at(records->pdata[i], op->request->snapshot))
         add(list, qfs_record_ref(records->pdata[i]));
@@ -433,7 +433,7 @@ void qfs_op_list_history(QfsCoordinator *c, QfsRequest *request) {
   op->extra = list;
   op->extra_free = list_free;
   qfs_wake_at(c, op->deadline_us);
-  if (goes_on(c, op, QFS_OK))
+  if (require_ok(c, op, QFS_OK))
     list_current(c, op);
   qfs_op_unref(c, op);
 }

@@ -153,6 +153,6 @@ void qfs_scrub_stop(QfsCoordinator *c);
  * range, or NULL if the current pass is complete. */
 void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end);
 /* Returns TRUE if the scrub may continue. Otherwise interrupts the scrub and returns FALSE. */
-gboolean qfs_scrub_may_continue(QfsCoordinator *c);
+gboolean qfs_scrub_require_same_view(QfsCoordinator *c);
 /* Suspends the running scrub and schedules an attempt to resume it. */
 void qfs_scrub_interrupt(QfsCoordinator *c);

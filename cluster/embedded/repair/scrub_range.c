@@ -432,7 +432,7 @@ static void list_next(QfsCoordinator *c, QfsScrubRange *s) {
 }
 
 static void step(QfsCoordinator *c, QfsScrubRange *s) {
-  if (!qfs_scrub_may_continue(c))
+  if (!qfs_scrub_require_same_view(c))
     return;
   switch (s->stage) {
   case STAGE_FIRST:

@@ -72,7 +72,7 @@ void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status);
 /* Returns TRUE, and releases the operation's locks, if the operation was cancelled because its
  * request has already been answered. Every step function calls this first, because a cancelled
  * operation may just have been granted a lock. */
-gboolean qfs_op_is_dead(QfsCoordinator *c, QfsOp *op);
+gboolean qfs_op_release_if_dead(QfsCoordinator *c, QfsOp *op);
 /* Returns the statistics counter for this kind of change, or NULL if the request does not count
  * as a change. */
 guint64 *qfs_change_counter(QfsCoordinator *c, const QfsRequest *request);
@@ -91,7 +91,7 @@ void qfs_op_release(QfsCoordinator *c, QfsOp *op);
 /* Returns TRUE if the operation's keys can be written now, which is never the case while any key
  * of the store is blocked. Otherwise the operation has been queued for a retry or has failed with
  * QFS_NO_QUORUM. */
-gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op);
+gboolean qfs_op_require_writable(QfsCoordinator *c, QfsOp *op);
 /* Returns TRUE if a write quorum of the key's replicas is in sync and not in `silent`. */
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent);
 

@@ -27,7 +27,8 @@ static void read_after_repair(QfsCoordinator *c, gpointer data) {
   qfs_op_unref(c, op);
 }
 
-gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read) {
+gboolean qfs_op_require_another_source(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
+                                       QfsRead *read) {
   const gboolean has_others = qfs_read_failed(c, object.placement, read);
   if (read->bad != NULL)
     op->bad_at |= qfs_read_bit(read);
@@ -155,7 +156,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   QfsRecord *record = request->read.version;
   if (read->status != QFS_OK) {
-    if (qfs_op_may_read_again(c, op, record->object, read))
+    if (qfs_op_require_another_source(c, op, record->object, read))
       read_step(c, op);
   } else if (qfs_read_has_holes(read) && qfs_record_is_dense(record)) {
     if (request->snapshot == 0)
@@ -290,7 +291,7 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   seek->not_at |= qfs_read_bit(read);
   if (read->status != QFS_OK) {
-    if (qfs_op_may_read_again(c, op, request->read.version->object, read))
+    if (qfs_op_require_another_source(c, op, request->read.version->object, read))
       seek_from(c, op, seek->index);
   } else {
     op->tries = 0;

@@ -44,7 +44,8 @@ void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, g
 
 /* Handles a failed read of chunks. Returns TRUE if the caller may try another node. Otherwise the
  * operation has been answered with the error, or will be resumed after a repair. */
-gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read);
+gboolean qfs_op_require_another_source(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
+                                       QfsRead *read);
 /* Returns TRUE if the record's key differs from the key for which its chunks were created, as
  * after a rename. The record and its chunks may then be on different nodes. */
 gboolean qfs_record_is_moved(const QfsRecord *record);

@@ -40,12 +40,12 @@ static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data)
 }
 
 static void stage_step(QfsCoordinator *c, QfsOp *op) {
-  if (qfs_op_is_dead(c, op) || !qfs_op_may_write(c, op))
+  if (qfs_op_release_if_dead(c, op) || !qfs_op_require_writable(c, op))
     return;
   QfsRequest *request = op->request;
   const QfsObjectId object = ((const Stage *)op->extra)->object;
   const gsize len = g_bytes_get_size(request->write.data);
-  if (!qfs_disk_space_for(c, op, object.placement, len))
+  if (!qfs_disk_space_require(c, op, object.placement, len))
     return;
   if (c->config.size_max != 0 &&
       request->write.offset - request->write.staged_holes + len > c->config.size_max) {

@@ -34,7 +34,7 @@ void etcd_turns_step(const EtcdTurns *turns) {
   }
 }
 
-static gboolean is_first(const EtcdTurns *turns, guint64 hash) {
+static gboolean poll_turn(const EtcdTurns *turns, guint64 hash) {
   const EtcdSession *session = turns->session;
   const EtcdSlot *first = current_turn(session->mirror, hash);
   if (first == NULL || etcd_session_of(first->key) == session->id)
@@ -46,9 +46,9 @@ static gboolean is_first(const EtcdTurns *turns, guint64 hash) {
 
 gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const QfsTxn *decision) {
   if (turn->hash != 0)
-    return is_first(turns, turn->hash);
+    return poll_turn(turns, turn->hash);
   for (guint i = 0; i < decision->n_writes; i++)
-    if (!is_first(turns, qfs_key_hash(decision->writes[i].record->key)))
+    if (!poll_turn(turns, qfs_key_hash(decision->writes[i].record->key)))
       return FALSE;
   return TRUE;
 }

@@ -48,7 +48,7 @@ void etcd_lock_queue_step(EtcdLockQueue *queue);
 void etcd_lock_queue_join(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 /* Returns TRUE if no earlier waiter could take its lock now. A waiter without a key in etcd comes
  * after all others. Also deletes the key of an earlier waiter that has exceeded `claim_timeout_us`. */
-gboolean etcd_lock_queue_is_first(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
+gboolean etcd_lock_queue_poll_turn(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 /* Extends `txn`, which acquires the waiter's lock, so that it also dequeues the waiter. */
 void etcd_lock_queue_add_to(const EtcdLockQueue *queue, const EtcdLockWaiter *waiter, EtcdTxn *txn);
 /* Removes the waiter from the queue, if it has joined. */

@@ -26,7 +26,7 @@ static void send_commit(EtcdCall *call) {
     etcd_call_answer(call, QFS_OK);
   } else if (qfs_request_is_interrupted(request)) {
     etcd_call_answer(call, QFS_CANCELED);
-  } else if (etcd_call_may_commit(call)) {
+  } else if (etcd_call_require_committable(call)) {
     put_history_cut(call->host, request->configure.changes, txn);
     call->commit = etcd_commit_send(&call->host->commits, g_steal_pointer(&txn), NULL);
   }

@@ -23,7 +23,7 @@ static void step_get(EtcdCall *call) {
   get->is_decided = get->is_decided || decide(get);
   if (!get->is_decided)
     return;
-  if (!etcd_call_may_show(call, transaction->revision))
+  if (!etcd_call_require_visible(call, transaction->revision))
     return;
   qfs_txn_fill_in(&transaction->decision, call->request);
   call->request->get.lacks_inline_data = transaction->lacks_tail;

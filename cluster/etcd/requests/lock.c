@@ -84,9 +84,9 @@ static void take_in_turn(Lock *lock) {
   EtcdCall *call = &lock->call;
   EtcdHost *host = call->host;
   EtcdLockWaiter *waiter = &lock->waiter;
-  if (!etcd_call_may_commit(call))
+  if (!etcd_call_require_committable(call))
     return;
-  const gboolean is_first = etcd_lock_queue_is_first(&host->lock_queue, waiter);
+  const gboolean is_first = etcd_lock_queue_poll_turn(&host->lock_queue, waiter);
   if (!is_first && qfs_request_is_interrupted(call->request)) {
     etcd_call_answer(call, QFS_BUSY);
   } else if (!is_first) {

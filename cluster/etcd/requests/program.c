@@ -6,7 +6,7 @@
  * the exit waits this long before it believes the announcement. */
 #define EXIT_WAIT_US G_USEC_PER_SEC
 
-gboolean etcd_call_may_overwrite(EtcdCall *call, guint64 number) {
+gboolean etcd_call_require_not_running(EtcdCall *call, guint64 number) {
   EtcdHost *host = call->host;
   const gint64 wait_until_us = call->since_us + EXIT_WAIT_US;
   if (!etcd_programs_runs_elsewhere(&host->programs, number))
@@ -32,7 +32,8 @@ static void step(EtcdCall *call) {
     etcd_call_answer(call, QFS_OK);
     break;
   case QFS_PROGRAM_TEST:
-    if (etcd_mirror_confirm(&host->mirror, call->since_us) && etcd_call_may_overwrite(call, number))
+    if (etcd_mirror_confirm(&host->mirror, call->since_us) &&
+        etcd_call_require_not_running(call, number))
       etcd_call_answer(call, QFS_OK);
     break;
   }

@@ -99,7 +99,7 @@ static void store(Stage *stage) {
   /* Start again if the session has changed, because the blobs of an ended session are garbage. */
   if (stage->session != call->host->session.id)
     clear(call);
-  if (stage->upload == NULL && !etcd_call_may_grow(call))
+  if (stage->upload == NULL && !etcd_call_require_space(call))
     return;
   if (stage->upload == NULL)
     begin(stage, base);
@@ -175,7 +175,7 @@ static void step(EtcdCall *call) {
     if (status != QFS_STALE)
       etcd_call_answer(call, status);
   }
-  if (call->request != NULL && etcd_call_is_first(call) && etcd_call_may_commit(call))
+  if (call->request != NULL && etcd_call_require_turn(call) && etcd_call_require_committable(call))
     store(stage);
 }
 

@@ -386,7 +386,7 @@ typedef struct {
 /* Remembers `record` as the last one returned by the scan or listing. Returns FALSE if it does
  * not sort after the previous record. This detects a corrupt index, which could make the
  * caller's paging loop forever. */
-static gboolean is_next(Page *page, const QfsRecord *record) {
+static gboolean advance_in_order(Page *page, const QfsRecord *record) {
   gsize dir_len;
   const char *name;
 
@@ -438,7 +438,7 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page
         continue;
     }
     g_ptr_array_add(page->out, record);
-    if (!is_next(page, record))
+    if (!advance_in_order(page, record))
       return qfs_row_fail_bad_index(connection, page->dir != NULL ? "keys" : "operations", error);
     page->bytes_left -= (gssize)(sizeof *record + strlen(record->key) +
                                  g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs));
