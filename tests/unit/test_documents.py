@@ -63,7 +63,7 @@ def cited_cases(text):
 
 def test_files(name):
     """Returns the paths of the tests that a citation's file name can refer to."""
-    directory = "tests/unit" if name.endswith(".c") else "tests/mount/*"
+    directory = "tests/unit/*" if name.endswith(".c") else "tests/mount/*"
     return [path for prefix in ("test_", "") for path in glob.glob(f"{directory}/{prefix}{name}", root_dir=ROOT)]
 
 

@@ -31,13 +31,13 @@ is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" \
 step "git fsck finds no error in the clone" git -C "$repo" fsck --full --strict
 is "$(git -C "$repo" status --porcelain)" "" "git status is clean"
 step "meson configures a build in the mount" meson setup -Doptimization=0 "$repo/build" "$repo"
-units=(hybrid_clock record xattrs replica linked)
-targets=(quorumfs "${units[@]/#/tests/unit/test_}")
+units=(cluster/test_{hybrid_clock,linked} storage/test_{record,replica} fs/test_xattrs)
+targets=(quorumfs "${units[@]/#/tests/unit/}")
 step "ninja builds the project in the mount" ninja -C "$repo/build" "${targets[@]}"
 has "$(ninja -C "$repo/build" "${targets[@]}")" "no work to do" "a second build has nothing to do"
 is "$("$repo/build/quorumfs" --version)" "$("$QUORUMFS" --version)" "the program that was built in the mount runs"
 for unit in "${units[@]}"; do
-  step "test_$unit passes when built and run in the mount" "$repo/build/tests/unit/test_$unit"
+  step "$unit passes when built and run in the mount" "$repo/build/tests/unit/$unit"
 done
 touch "$repo/fs/util/errno_map.c"
 is "$(ninja -C "$repo/build" -n "${targets[@]}" | grep -c 'Compiling C object')" 1 \

@@ -4,7 +4,7 @@
 build=$(dirname "$QUORUMFS")
 
 passes "a truncated WAL index is survived with pages of 64 KiB" \
-  env LD_PRELOAD="$build/tests/lib/largepages.so" "$build/tests/unit/test_shm" \
+  env LD_PRELOAD="$build/tests/lib/largepages.so" "$build/tests/unit/storage/test_shm" \
   -p /storage/shm/truncated-file-resurrects-no-key
 
 # Runs a command with a seccomp filter under which close_range and all later system calls fail with ENOSYS.

@@ -10,9 +10,9 @@ listed() { "$work/copy/tests/run.sh" --list "$@" | xargs; }
 
 passes "a test runs by its path" tests/run.sh tests/unit/test_tiers.py
 is "$(find build -name '*.o')" "" "a test that needs no program compiles nothing"
-is "$(list_targets "$PWD/build" unit-hash sim-busy | sort | xargs)" "tests/sim/sim tests/unit/test_hash" \
+is "$(list_targets "$PWD/build" unit-hash sim-busy | sort | xargs)" "tests/sim/sim tests/unit/storage/test_hash" \
   "other tests need their own programs"
-is "$(listed tests/unit/test_hash.c)" unit-hash "the source of a unit test selects it"
+is "$(listed tests/unit/storage/test_hash.c)" unit-hash "the source of a unit test selects it"
 is "$(listed mount-harness unit-hash)" "mount-harness unit-hash" "a test of --full needs no tier"
 is "$(cd tests/mount/commands && listed --full test_put.sh)" mount-put "a path is relative to the current directory"
 is "$(listed 'mount-*' | grep -c mount-harness)" 0 "a wildcard that matches default tests selects only those"

@@ -467,7 +467,7 @@ static gboolean fault_verify(QfsReplica *self, gboolean *done, GError **error) {
   PASS(step, verify, done);
 }
 /* The call is not forwarded, because the SQLite replica decides by the real clock, and a run could
- * not be replayed. tests/unit/test_shrink.c injects faults into each step instead. */
+ * not be replayed. tests/unit/storage/test_shrink.c injects faults into each step instead. */
 static gboolean fault_shrink(QfsReplica *self, gint64 *out_wait_us, GError **error) {
   *out_wait_us = QFS_WAIT_FOREVER;
   return TRUE;

@@ -1,6 +1,6 @@
 /* test_file_watch.c - tests that storage/os/file_watch.h detects when another program changes
  * a replica's files. */
-#include "remove_tree.h"
+#include "tests/unit/remove_tree.h"
 
 #include "storage/os/file_watch.h"
 

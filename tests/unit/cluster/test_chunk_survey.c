@@ -1,5 +1,5 @@
 /* test_chunk_survey.c - tests the direct reads that work from the listing of a value's rows. */
-#include "replica_fixture.h"
+#include "tests/unit/storage/replica_fixture.h"
 
 #include "cluster/embedded/protocol/env.h"
 

@@ -1,7 +1,7 @@
 /* test_compression.c - tests Zstandard frames, and replicas with compressed rows and chunks. */
 #include "storage/record/compression.h"
 #include "storage/sqlite/salvage/salvage.h"
-#include "tests/unit/replica_fixture.h"
+#include "tests/unit/storage/replica_fixture.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -2,7 +2,7 @@
  * exactly the live keys in name order for any page size, and values must read back as written. */
 #include "storage/replica_tree.h"
 
-#include "tests/unit/replica_fixture.h"
+#include "tests/unit/storage/replica_fixture.h"
 
 #include <sys/stat.h>
 
