@@ -24,14 +24,12 @@ gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint n
 
 GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guint node) {
   GPtrArray *ready = NULL;
-  for (guint i = 0; i < deferred->len;) {
-    if (must_wait(c, node, deferred->pdata[i])) {
-      i++;
-      continue;
-    }
+  /* This runs after each reply, and each check reads all prerequisites. To check the records behind
+   * one that must wait would take cubic time for many versions of one key. */
+  while (deferred->len > 0 && !must_wait(c, node, deferred->pdata[0])) {
     if (ready == NULL)
       ready = qfs_records_new();
-    g_ptr_array_add(ready, g_ptr_array_steal_index(deferred, i));
+    g_ptr_array_add(ready, g_ptr_array_steal_index(deferred, 0));
   }
   c->writes->has_deferred |= deferred->len > 0;
   return ready;

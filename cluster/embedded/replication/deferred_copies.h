@@ -10,8 +10,8 @@
  * and returns TRUE. Returns FALSE if the record may be copied now. */
 gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint node,
                                  QfsRecord *record);
-/* Removes the records that may now be copied to `node` from `deferred` and returns them in a new
- * array, or returns NULL if there are none. If records remain, the coordinator resumes its
+/* Removes the records that may now be copied to `node` from the start of `deferred`, and returns them
+ * in a new array, or returns NULL if there are none. If records remain, the coordinator resumes its
  * background copying once the writes that they depend on may have arrived. */
 GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guint node);
 /* Makes the postponed copies of records check again whether they can be sent. Called when a
