@@ -75,7 +75,8 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Each new eviction is reported again, because the operator may have dismissed the earlier report. */
+/* Reports a loss again after each new eviction, because the operator may have dismissed the earlier
+ * report. */
 void qfs_report_loss(QfsCoordinator *c, QfsNodeSet damaged) {
   const QfsNodeSet nodes = qfs_evicted(c);
   if (c->config.lost != NULL && (damaged | (nodes & ~c->losses_reported)) != 0)

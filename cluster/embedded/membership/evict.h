@@ -9,8 +9,8 @@
 gboolean qfs_has_lost_keys(const QfsCoordinator *c);
 /* Returns TRUE if all replicas of the key with this hash are evicted. */
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash);
-/* Reports what the evictions may have lost that were made while no cluster view was known. Call
- * this when the view is chosen. */
+/* Reports any data loss from evictions that were made before a cluster view was known, when the
+ * loss could not be determined yet. Call this when the view is chosen. */
 void qfs_evict_note_view(QfsCoordinator *c);
 /* If keys have lost all their replicas, treats every out-of-sync node as evicted. Call this
  * before proposing the cluster view in which the in-sync nodes take over those keys. */

@@ -39,7 +39,9 @@
 #define SLOW_FACTOR 4
 /* Half-life of a node's recent worst response time, by which the speeds of nodes are compared. */
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
-/* The same while the node keeps answering. Busy nodes pause in turn, for example for checkpoints. */
+/* The longer half-life that applies while the node keeps answering. Busy nodes pause in turn, for
+ * example for checkpoints. If their pauses were soon forgotten, the node that is pausing now would
+ * seem much slower than the others. */
 #define BUSY_HALF_LIFE_US (15 * G_USEC_PER_SEC)
 /* While new writes are blocked because too many are in flight, a node counts as slow once a
  * reply has been outstanding for this long. */
@@ -190,8 +192,9 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   qfs_peer_lost(c, peer, PEER_SUSPECT, why);
 }
 
-/* Returns TRUE if `nodes` suffice now, or would after a catch-up or a recovery. Both wait for every
- * trusted node, so they can finish only if the store stops using the other nodes. */
+/* Returns TRUE if `nodes` suffice now, or would after a catch-up or a recovery. A catch-up or
+ * recovery waits for every trusted node, so it can finish only if the store stops using the other
+ * nodes. */
 static gboolean can_continue_with(const QfsCoordinator *c, QfsNodeSet nodes) {
   return qfs_peers_suffice(c, nodes) || (qfs_view_has_majority(c, qfs_peers_alive(c) & nodes) &&
                                          c->listeners->can_recover_with(c, nodes));
@@ -225,7 +228,8 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
         took_us / SLOW_FACTOR)
       quick |= QFS_NODE_BIT(node);
   }
-  /* Replacing an in-sync node interrupts writes, which is worthwhile only if it holds some up. */
+  /* Replacing an in-sync node interrupts writes. While no write waits for this node, it is
+   * therefore dropped only if the fast nodes suffice without a catch-up or a recovery. */
   if (peer->state == PEER_TRUSTED && qfs_all_writes_durable(c))
     return qfs_peers_suffice(c, quick);
   return can_continue_with(c, quick);
@@ -268,7 +272,8 @@ gboolean qfs_peer_is_hung(const QfsCoordinator *c, const QfsPeer *peer) {
 }
 
 gboolean qfs_peer_is_opening(const QfsCoordinator *c, const QfsPeer *peer) {
-  /* A node that is being contacted again after a silence has its replica open already. */
+  /* A repeated HELLO (hello_sent_us != 0) goes to a node whose replica is already open, so the node
+   * counts as opening only if that HELLO asks for a salvage. */
   return peer->state == PEER_OPENING &&
          (peer->hello_sent_us == 0 || peer->salvage == SALVAGE_WANTED) &&
          !qfs_peer_is_hung(c, peer);
@@ -362,7 +367,8 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
     any = any || is_slow_suspect(&c->peer[i]);
   if (!any || !qfs_has_started(c) || c->closing)
     return FALSE;
-  /* Requests fail if a node is absent, so one that was idle gets the time to answer a heartbeat. */
+  /* Requests fail at once if a needed node counts as absent. A node that was idle until now is
+   * therefore given enough time to answer a heartbeat. */
   const Presence seen = survey_presence(c, 2 * beat_us(c) + usual_us(c), qfs_now_us(c));
   return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen);
 }

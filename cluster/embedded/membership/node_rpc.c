@@ -187,7 +187,8 @@ void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes) {
   }
 }
 
-/* The failure of an idle node must be noticed before another node fails too. */
+/* Pings the idle nodes once per request timeout, so that the failure of an idle node is noticed
+ * before another node fails too. */
 static void ping_idle(QfsCoordinator *c, gint64 now_us) {
   if (now_us < c->rpc->ping_at_us) {
     qfs_wake_at(c, c->rpc->ping_at_us);

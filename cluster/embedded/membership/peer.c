@@ -38,8 +38,9 @@ void qfs_peer_move(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state, const c
   QFS_TRACE(c, "node %u: %s -> %s: %s", peer->index, from, to, reason);
   if ((states[peer->state].successors & TO(state)) == 0)
     qfs_check_failed(c, "a node may go from %s to %s", from, to);
-  /* A node receives writes only after the wipe that its rebuild begins with. If it is evicted
-   * during its catch-up, that starts again with the next view. */
+  /* A joining node receives writes, so a node that needs a rebuild must have been wiped by now. The
+   * exception is a node that was evicted during its catch-up, because the next view restarts that
+   * catch-up. */
   if (state == PEER_JOINING)
     QFS_CHECK(c, peer->rebuild != REBUILD_WANTED || peer->evicted);
   if (state == PEER_TRUSTED) {
@@ -61,7 +62,8 @@ static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report) {
   g_free(peer->quarantine);
   peer->quarantine = g_strdup(report->reason);
-  /* The node's last statistics are older than this reply. */
+  /* The node's last statistics are older than this reply, so ignore their claim that the
+   * quarantined replica is gone. */
   peer->stats.is_quarantine_gone = FALSE;
   if (!report->is_new)
     return;
@@ -79,7 +81,9 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
     peer->restored = FALSE;
     return;
   }
-  /* The view does not record the wipe of an evicted node, but this is still the wiped replica. */
+  /* An interrupted catch-up shows that the replica has stayed open since it was wiped, so its
+   * rebuild can continue. The checks below would wipe an evicted node again, because the view does
+   * not record the wipe of such a node. */
   if (peer->rebuild == REBUILD_FILLING && peer->interrupted != NULL)
     return;
   gboolean is_damage = FALSE;
@@ -102,7 +106,8 @@ void qfs_peer_reject_replica(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   QFS_CHECK(c, !qfs_peer_needs_rebuild(peer));
   peer->rebuild = REBUILD_WANTED;
   peer->restored = TRUE;
-  /* Requests have waited for the salvage, but a rebuild may need nodes that never return. */
+  /* Requests wait for a node that is marked as slow, as this one was for its salvage. They must not
+   * wait for its rebuild, which may need nodes that never return. */
   if (peer->salvage == SALVAGE_DONE)
     peer->is_slow = FALSE;
   if (is_damage) {
@@ -126,7 +131,8 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   peer->awaited = 0;
   c->stat.bad_pages += reply->hello.salvaged_pages;
   peer->is_merely_away &= reply->hello.salvaged_pages == 0;
-  /* The damage may have been a lost write, and it is unknown which rows that affected. */
+  /* The damage may have been a lost write, so the node may have served outdated rows. It is unknown
+   * which ones, so all caches are invalidated. */
   if (peer->salvage == SALVAGE_WANTED || reply->hello.salvaged_pages > 0)
     QFS_ANNOUNCE(rows_changed, c, NULL);
   if (peer->salvage == SALVAGE_WANTED)
@@ -218,8 +224,8 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state, const c
     peer->retry_at_us = qfs_now_us(c) + ((gint64)SUSPECT_RETRY_US << doublings);
     qfs_wake_at(c, peer->retry_at_us);
   }
-  /* This comes first, because the failed requests can resume a write, which must wait for the next
-   * view. */
+  /* Request the check of the view before failing the node's requests. Their callbacks can resume a
+   * write, which must then wait for the next view. */
   qfs_view_recheck_later(c);
   qfs_rpc_drop_peer(c, peer);
   QFS_ANNOUNCE(node_lost, c, peer);
@@ -258,7 +264,8 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   if (peer->state == PEER_CLOSED || peer->state == PEER_SUSPECT)
     return;
   qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is repairing its replica: %s", peer->index, reason);
-  /* A node that fails again before it is back in sync must wait, as a slow one does. */
+  /* If the node fails again before it is back in sync, the next salvage starts only after a growing
+   * pause, like the retry of a slow node. */
   const gboolean starts_at_once = peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_NONE;
   peer->suspicions += !starts_at_once;
   peer->salvage = SALVAGE_WANTED;
@@ -322,8 +329,8 @@ gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMe
   return FALSE;
 }
 
-/* Returns `full` and the other nodes on their disks, if those disks are nearly full. It is a matter
- * of chance which node on such a disk runs out of space first, and none can replace another. */
+/* Returns `full` plus all nodes that share a nearly full disk with one of them. Which node on such
+ * a disk runs out of space first is a matter of chance, so none of them can replace another. */
 static QfsNodeSet with_disk_sharers(const QfsCoordinator *c, QfsNodeSet full) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_nodes(c), replicas);
   QFS_FOR_EACH_NODE (node, full) {

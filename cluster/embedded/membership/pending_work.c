@@ -91,8 +91,9 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
     if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
   const int spare = spare_votes(nodes, qfs_view_nodes(c));
-  /* Without a spare vote, a start after an eviction needs a view from every other node (the rule
-   * on missing nodes in evict.c). */
+  /* If the majority cannot spare a node, wait until all new nodes are among `nodes`. With such a
+   * narrow majority, a start after an eviction needs a stored view from every node that is not
+   * evicted (the rule on missing nodes in evict.c). */
   if (spare == 0 && (qfs_node_set_all(c->work->resize.nodes) & ~qfs_view_all(c) & ~nodes) != 0)
     return FALSE;
   return spare >= 0 && spare_votes(nodes, c->work->resize.nodes) >= spare;
@@ -123,7 +124,8 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
   if (!qfs_resize_is_wanted(c) || c->work->resize.nodes > qfs_view_nodes(c) ||
       c->undecided->keys != NULL)
     return FALSE;
-  /* Keys without any replica prevent the comparison of the replicas, so the takeover comes first. */
+  /* A resize compares the replicas, which is impossible while some keys have none. The surviving
+   * nodes must first take over those keys. */
   if (qfs_has_lost_keys(c) || qfs_resize_awaited_nodes(c) != 0)
     return FALSE;
   QfsMoveTarget target = {c->view.in_sync & qfs_node_set_all(c->work->resize.nodes),
@@ -171,7 +173,8 @@ QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
 
 void qfs_scan_mark_advance(guint64 *mark, const QfsScanCursor *at, gboolean has_more,
                            guint64 limit) {
-  /* Further rows may have the sequence number of the last one. */
+  /* The next page may begin with rows that have the same sequence number as the last row of this
+   * page, so that number is not finished yet. */
   *mark = MAX(*mark, has_more ? MIN(MAX(at->seq, 1) - 1, limit) : limit);
 }
 
@@ -219,7 +222,8 @@ const char *qfs_job_name(QfsJob job) {
 char *qfs_failing_job(const QfsCoordinator *c) {
   for (QfsJob job = 0; job < QFS_JOBS; job++) {
     const QfsJobState *state = &c->work->jobs[job];
-    /* A takeover becomes unnecessary, and so never succeeds, if the missing node returns. */
+    /* Report a failing rebalance only while it is still due. If the missing node returns, the
+     * takeover of its keys is dropped, and no success ever resets the count. */
     if (state->failures == FAILURES_REPORTED &&
         (job != QFS_JOB_REBALANCE || qfs_rebalance_is_due(c)))
       return g_strdup_printf("%s keeps failing on node %u: %s", qfs_job_name(job), state->node,
