@@ -188,8 +188,9 @@ static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *aband
   return FALSE;
 }
 
-/* A later version does not count. It may be the only intact copy of an acknowledged write, and the
- * transaction may merely seem abandoned because the members have removed its intent. */
+/* Only the transaction's own records match, not later versions of their keys. A later version may
+ * be the only intact copy of an acknowledged write, and the transaction may merely seem abandoned
+ * because the members have removed its intent. */
 gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, const QfsRecord *row) {
   for (guint i = 0; i < r->abandoned->len; i++) {
     const QfsFoundIntent *found = r->abandoned->pdata[i];
@@ -294,8 +295,9 @@ static gboolean is_revived(const QfsRecovery *r, const QfsFoundIntent *found) {
   return FALSE;
 }
 
-/* The transaction gets a new intent, because the next recovery would abandon the old one again, even
- * if this recovery has been interrupted half-way. */
+/* Each revived transaction gets a new intent. Otherwise, if this recovery were interrupted
+ * half-way, the next one would abandon the old intent again and leave the transaction half
+ * applied. */
 gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   gboolean is_any = FALSE;
@@ -358,9 +360,10 @@ typedef struct {
 
 static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes);
 
-/* Returns TRUE if `stored`, the row of `node`, makes a transaction's `record` unnecessary. It may be
- * NULL. A corrupt row of a later write is left to the repair, because it may be a newer version. The
- * row of a straggler may yet be discarded, unless it was durable when the node left. */
+/* Returns TRUE if `stored`, the row of `node` or NULL, makes it unnecessary to write a
+ * transaction's `record`. A corrupt row of a later write may be a newer version, so it is left for
+ * the repair to restore. A row on an out-of-sync node counts only if it was durable when that node
+ * left, because any other row there may yet be discarded. */
 static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord *stored,
                            const QfsRecord *record) {
   if (stored == NULL)
@@ -455,7 +458,8 @@ static void scan_finished(QfsCoordinator *c) {
     if (found->records != NULL)
       continue;
     /* Without an intact copy, the keys of the transaction are unknown. Any recent row of the node
-     * may then be half of it, so the node cannot take part in the recovery. */
+     * may then be half of it, so the node cannot take part in the recovery. A strict read makes the
+     * node report the corrupt intent as a storage failure. */
     r->left = 1;
     read_intents(c, &c->peer[qfs_node_set_first(found->at)], TRUE);
     return;
@@ -520,8 +524,9 @@ static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     qfs_recovery_write_more(c);
 }
 
-/* Fewer members than a write quorum may all be lost with one disk. The other nodes then keep the
- * intents too, until they have caught up. */
+/* Returns TRUE if the members are fewer than a write quorum, so that one failed disk could destroy
+ * all their copies of an intent. The other scanned nodes then keep the intents too, until they have
+ * caught up. */
 static gboolean are_members_few(const QfsCoordinator *c) {
   return qfs_node_set_count(c->recovery->members) < qfs_write_quorum(qfs_replicas(c));
 }
@@ -547,7 +552,9 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENT, peer->index);
       message->durable = TRUE;
       message->intent.id = found->id;
-      message->intent.makes_space = TRUE; /* It may be a removal, which a full disk has accepted. */
+      /* The transaction may be a removal, which was accepted on a full disk. Its intent must not be
+       * refused for lack of space now. */
+      message->intent.makes_space = TRUE;
       message->records = g_ptr_array_ref(found->records);
       r->left++;
       qfs_rpc_send(c, peer, message, intent_spread, spread);

@@ -92,7 +92,7 @@ struct QfsCatchup {
    * writes that the node has received since then have greater sequence numbers. */
   guint64 durable_at_join;
   guint64 live_after;      /* Rows above this sequence number were written after the node joined. */
-  gboolean is_rolled_back; /* Step 1 is complete. */
+  gboolean is_rolled_back; /* The node's divergent rows have all been rolled back. */
   /* For each source, how far its rows have been copied. The marks do not exceed marks_limit. */
   QfsScanMarks copied[QFS_NODES_MAX + 1];
   guint64 marks_limit;
@@ -103,8 +103,9 @@ struct QfsCatchup {
   /* The nodes that were in sync when this node joined. Each of them is scanned for chunks and
    * then for records to copy. */
   QfsNodeSet all;
-  /* TRUE if those nodes do not have all keys. The node may have returned without unsynced writes
-   * that none of them has, so it must receive these from the coordinator before it is in sync. */
+  /* TRUE if the nodes in `all` do not have all keys. The returning node may have lost unsynced
+   * writes that none of them has, so the coordinator must resend those writes before the node is in
+   * sync. */
   gboolean awaits_writes;
   QfsNodeSet sources; /* Source nodes that still have to be scanned in the current stage. */
   guint source;
@@ -340,7 +341,8 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
 }
 
 /* Returns TRUE if the catch-up cannot pass `row` before a recovery has unblocked or decided its
- * key. That recovery does not scan old rows, so a discarded row would stay. */
+ * key. The catch-up cannot skip the row and leave it to that recovery, which does not scan old
+ * rows: a discarded row would then stay on the node. */
 static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
                                 const QfsRecord *row) {
   return qfs_node_set_has(c->undecided->awaited, u->node) ||
@@ -385,7 +387,8 @@ static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
       roll_back(c, u, NULL);
   } else if ((u->inquiry.failed & c->view.in_sync) == 0 &&
              (u->inquiry.has_witness || qfs_record_is_automatic_snapshot(divergent))) {
-    /* The record of an automatic snapshot replaces no older version, so it needs no witness. */
+    /* The record of an automatic snapshot replaces no older version, so it can be rolled back even
+     * if no node has shown the key's valid version. */
     roll_back(c, u, newest);
   } else if (!await_missing_replica(c, u, divergent->key) &&
              (u->inquiry.is_refused || !ask_recovery(c, u, divergent))) {
@@ -402,7 +405,8 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
   QfsRecord *row =
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
-  /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
+  /* On a node that is not a replica of the key, a row from before the degraded start may be an
+   * outdated leftover. Only rows written by that start or later count there. */
   const gboolean is_recovered =
       row != NULL && row->seq > c->past_sets->found_after && !is_discarded(c, peer->index, row);
   const gboolean is_valid = qfs_node_set_has(base_replicas(c, divergent->key), peer->index)
@@ -666,7 +670,8 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   /* If more writes have become durable in the meantime, ask the node to flush again. In a busy
-   * store, a node that is slower than the others would never draw level unless the mark waited. */
+   * store, a node that is slower than the others would never reach the durable mark, so the mark is
+   * held back until the node has replied. */
   peer->holds_mark = u->mark < c->durable_mark;
   if (peer->holds_mark) {
     catchup_step(c, u);
@@ -923,7 +928,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
 static void forget_invalid_progress(QfsCoordinator *c, QfsPeer *peer) {
   if (peer->state == PEER_CLOSED || peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_WANTED)
     g_clear_pointer(&peer->interrupted, g_free);
-  /* A damaged source may have hidden rows from its scan. */
+  /* A scan of a damaged source may have missed rows, so copy from that source again from the
+   * beginning. */
   QfsCatchup *u = peer->catchup != NULL ? peer->catchup : peer->interrupted;
   for (guint i = 1; u != NULL && i <= c->n_peers; i++)
     if (!qfs_peer_keeps_rows(&c->peer[i]))

@@ -126,7 +126,7 @@ static QfsNodeSet nodes_with_data(const QfsCoordinator *c) {
   return qfs_view_all(c) & (c->view.base | recent_members(c));
 }
 
-/* Returns those of them that are unavailable or damaged. */
+/* Returns the nodes of nodes_with_data() that are unavailable or damaged. */
 static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
   return nodes_with_data(c) & ~qfs_peers_intact(c);
 }
@@ -161,8 +161,9 @@ QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
 
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_node_set_count(missing_nodes(c));
-  /* An earlier recovery renumbered the acknowledged writes only on its members, which may have been
-   * fewer than a write quorum. */
+  /* Discarded rows can be ruled out only if a member is present. An earlier recovery gave the
+   * acknowledged writes new sequence numbers only on its members, which may have been fewer than a
+   * write quorum. On other nodes, those writes look discarded. */
   const gboolean has_member = qfs_members_present(c) != 0;
   if (has_member && missing + qfs_write_quorum(replicas) <= replicas)
     return 0;

@@ -45,8 +45,9 @@ static QfsRecord *base_of(const QfsRecovery *r, const QfsRecord *record) {
   return base;
 }
 
-/* The `birth` of a transaction's record is the number of its intent, and its entries have the
- * numbers directly before that. The scans do not show durable entries. */
+/* Returns TRUE if the trash entry for the version that `record` replaces has survived. The record's
+ * `birth` is the sequence number of its intent, and the trash entries have the numbers directly
+ * before that. The scans do not show durable entries, so an entry that old is assumed to exist. */
 static gboolean has_entry(const QfsRecovery *r, const QfsRecord *record) {
   for (guint back = 0; back <= ENTRIES_SPAN && back < record->birth; back++) {
     g_autofree char *key = qfs_history_key(record->key, record->birth - back);
@@ -62,7 +63,8 @@ static void keep(QfsRecovery *r, const QfsTxnWrite *write) {
   g_free(entry->key);
   entry->key = qfs_history_key(write->record->key, write->record->birth);
   qfs_trash_entry_mark(entry, 0, write->record->attr.ctime_ns);
-  /* The chunks of a version that a straggler supplies may have been collected. */
+  /* After a degraded start, the version may come from an out-of-sync node, and its chunks may have
+   * been collected. The trash then only records that the file was lost. */
   const gboolean is_intact =
       !qfs_record_is_lost(entry) && (!r->is_degraded || qfs_object_is_none(entry->object));
   g_autoptr(QfsRecord) row = is_intact ? qfs_record_ref(entry) : qfs_history_loss_new(entry);
@@ -80,7 +82,8 @@ static void keep_deleted_by(QfsRecovery *r, const GPtrArray *records) {
     if (record->key[0] != '/' || qfs_key_is_in(record->key, QFS_LINK_DIR))
       writes[n++] = (QfsTxnWrite){.base = base_of(r, record), .record = record};
   }
-  /* A file with a deadline may have been deleted by its expiry, which keeps nothing. */
+  /* A file with an expiry time gets no entry. It may have been deleted because it expired, and
+   * expired files do not go to the trash. */
   for (guint i = 0; i < n; i++)
     if (qfs_writes_delete_file(writes, n, i) && qfs_expiry_of(writes[i].base) == 0 &&
         !has_entry(r, writes[i].record))
