@@ -37,7 +37,8 @@ void qfs_object_discard(QfsCoordinator *c, QfsObjectId id);
 
 typedef struct {
   QfsObjectId id; /* The large value to which the chunks belong. */
-  /* If this differs from id.placement, its replicas get extra copies until the write is durable. */
+  /* A key's placement hash. If it differs from id.placement, that key's replicas get extra copies
+   * of the chunks, which they keep until the write is durable. */
   guint64 hash;
   GPtrArray *chunks;
   gboolean durable;
@@ -72,8 +73,9 @@ void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArr
  * replaced. They also stay until any new replica has the earlier writes of the value. */
 void qfs_garbage_add_replaced(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks);
 /* Queues the intent `id` (the stored decision of a multi-key transaction) for removal from all
- * nodes. The intent is removed once operation `seq`, which commits the transaction, is durable
- * on all replicas. This asks for no sync round, so the intent may stay for 30 s during a trickle. */
+ * nodes. The intent is removed once operation `seq`, which commits the transaction, is durable on
+ * all replicas. This asks for no sync round, so the intent may stay for 30 s while a trickle of
+ * small writes postpones the rounds (sync_round.c). */
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);
 /* Sends the deletion requests for all queued garbage that is now safe to delete. */
 void qfs_garbage_collect(QfsCoordinator *c);

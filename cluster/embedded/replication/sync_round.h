@@ -56,12 +56,15 @@ typedef struct QfsSyncRound {
   guint64 sent_mark;
   /* Value of durable_mark at the time when the current cluster view was proposed. */
   guint64 at_proposal;
-  /* Number of writes on stable storage on all replicas. A trickle leaves n_durable behind it. */
+  /* Number of writes on stable storage on all replicas. During a trickle of small writes, this
+   * exceeds c->backlog.n_durable, because the nodes sync their logs without a round. */
   guint64 n_synced;
   guint n_wanted; /* Number of further rounds that a trickle must not postpone. */
-  /* Times of the first in a series of small writes, and at which the series ends without another. */
+  /* `began_us` is the time of the first write in the current series of small writes. The series
+   * ends at `pause_us` unless another write follows. */
   gint64 began_us, pause_us;
-  gboolean is_trickle; /* The series has outlasted its first sync. */
+  /* The series has lasted for at least QFS_SYNC_DELAY_US, so its rounds may be postponed. */
+  gboolean is_trickle;
   /* The nodes that are syncing their redo logs instead of a round, and n_issued when they began. */
   QfsNodeSet syncing;
   guint64 n_syncing;
