@@ -107,6 +107,7 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
 void qfs_lost_chunks_start(QfsCoordinator *c, QfsRepair *repair) {
   Check *check = g_new0(Check, 1);
   check->repair = repair;
-  /* This fetch keeps the scrub from filling the record cache. */
+  /* Unlike an ordinary fetch, this one does not add the record to the cache, which a scrub would
+   * otherwise flood. */
   qfs_fetch_any(c, repair->row.file, fetched, check);
 }

@@ -151,7 +151,7 @@ void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *rec
 }
 
 static void recovered_searched(QfsCoordinator *c, gboolean all, gpointer unused) {
-  /* A scrub repeats the search until it succeeds. */
+  /* If the search was incomplete, leave it to a scrub, which repeats it until it succeeds. */
   if (!all && !c->closing)
     qfs_scrub_after_loss(c);
 }

@@ -26,8 +26,9 @@ typedef struct {
   QfsDamagedRow row;   /* Must be the first member, because the queues of c->damage point to it. */
   QfsNodeSet subjects; /* Nodes to inspect in addition to the row's replicas. */
   QfsNodeSet subjects_at_start; /* Value of `subjects` when the latest attempt began. */
-  QfsNodeSet future_at_start;   /* Likewise, the result of qfs_repair_future_replicas. */
-  QfsNodeSet reported;          /* Nodes that have reported the row as corrupt. */
+  /* Result of qfs_repair_future_replicas when the latest attempt began. */
+  QfsNodeSet future_at_start;
+  QfsNodeSet reported; /* Nodes that have reported the row as corrupt. */
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
   QfsNodeSet ever_reported;
@@ -52,8 +53,8 @@ typedef enum {
 
 /* Returns the QfsSourceAvailability for the rows with this placement hash. */
 QfsSourceAvailability qfs_repair_source_availability(const QfsCoordinator *c, guint64 hash);
-/* Notes that no available node has an intact copy of such a row. If a missing node may have one,
- * neither a resize nor the removal of stray rows discards it before it has been looked for. */
+/* Notes that no available node has an intact copy of a row with this hash. If a missing node may
+ * have one, resizes and the removal of stray rows wait until that copy has been looked for. */
 void qfs_repair_note_no_copy(QfsCoordinator *c, guint64 hash);
 /* Returns the nodes that a repair inspects: the replicas, even if they are catching up, the nodes
  * that may have a stray copy of the row, and the nodes that reported the row. */
@@ -136,8 +137,10 @@ typedef struct QfsScrubState {
   guint64 rows; /* Number of rows examined in the current scrub. */
   /* Identifies the current scrub's check of the databases, which outlasts interruptions. */
   guint64 check;
-  guint64 checked_pages;     /* The pages that this check has read so far on its current node. */
-  gboolean has_unnamed_loss; /* No requested scrub has reported the last possible loss yet. */
+  guint64 checked_pages; /* The pages that this check has read so far on its current node. */
+  /* Unknown files may have been lost, and no scrub that the operator requested has reported that
+   * yet. */
+  gboolean has_unnamed_loss;
   guint64 bad_before, repaired_before;
   guint64 runs;   /* Number of completed scrubs. */
   gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */

@@ -26,11 +26,12 @@ void qfs_scrub_clear(QfsCoordinator *c);
  * current replicas with each other and with the future replicas of a running
  * rebalance, and repairs all differences. move_check then becomes QFS_MOVE_CHECK_DONE. */
 void qfs_scrub_begin_move_check(QfsCoordinator *c);
-/* Returns the progress of that comparison in percent. */
+/* Returns the progress of the comparison before a move, in percent. */
 guint qfs_scrub_move_check_progress(const QfsCoordinator *c);
-/* Cancels that comparison, or forgets its result. */
+/* Cancels the comparison before a move, or forgets its result. */
 void qfs_scrub_end_move_check(QfsCoordinator *c);
-/* Saves the place of that comparison, so that it can resume there when the node is back. */
+/* Saves how far the comparison before a move has got, so that it can resume there when the leaving
+ * node is back. */
 void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer);
 /* Forgets the saved place if the view is that of a recovery. */
 void qfs_scrub_view_proposed(QfsCoordinator *c);

@@ -457,7 +457,8 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
     list_next(c, s);
     break;
   case STAGE_LIST:
-    /* The rows after the end of a short page would seem to be missing from its node. */
+    /* If a node's reply ended before the end of the range, its remaining rows would seem to be
+     * missing. The range has been shortened, so ask the nodes again. */
     if (s->short_of != 0) {
       ask(c, s, s->listing & s->nodes, OTHERS_LIMIT);
       break;

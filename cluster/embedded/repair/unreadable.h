@@ -13,5 +13,6 @@
 /* Returns a new text that completes "waiting for ", while the store has stranded rows
  * (membership/damage.h). It names a file or snapshot that needs one, and what the user can do. */
 char *qfs_unreadable_reason(const QfsCoordinator *c);
-/* Passes the list to the store if it has changed. No repair may be queued. */
+/* Passes the list of unreadable rows to the store for saving, if it has changed. Call this only
+ * while the repair queue is empty, because queued rows would be left out. */
 void qfs_unreadable_save(QfsCoordinator *c);
