@@ -207,8 +207,8 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
   return history_owns && current_lacks;
 }
 
-/* Returns TRUE if the row is a leftover copy on a node that is not its replica. During a repair, it
- * may be the last good copy. */
+/* Returns TRUE if the row is a leftover copy on a node that is not its replica. No row counts as a
+ * leftover while repairs are queued, because it may be the last good copy. */
 static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, const QfsChunk *row) {
   return !qfs_node_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
          row->seq <= c->durable_mark && c->damage->queue.length == 0;
@@ -372,7 +372,8 @@ static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
     c->chunk_gc->proof_seq = qfs_sync_barrier_seq(c);
   } else {
     qfs_chunk_gc_want(c);
-    /* A row in a gap stays for as long as its snapshot, and each attempt reads everything. */
+    /* Back off exponentially, because each attempt reads everything and may well skip the same
+     * rows: a row in a gap (is_in_gap) stays as long as its snapshot exists. */
     c->chunk_gc->at_us = qfs_now_us(c) + ((gint64)RETRY_US << c->chunk_gc->retries);
     c->chunk_gc->retries = MIN(c->chunk_gc->retries + 1, RETRY_DOUBLINGS_MAX);
     qfs_wake_at(c, c->chunk_gc->at_us);

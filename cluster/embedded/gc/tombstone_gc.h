@@ -8,7 +8,8 @@
 void qfs_tombstone_gc_init(QfsCoordinator *c);
 /* Starts or resumes a collection of tombstones if one is due and allowed. */
 void qfs_tombstone_gc_consider(QfsCoordinator *c);
-/* The same, but cheap enough to follow every event. It may miss a scheduled collection. */
+/* Like qfs_tombstone_gc_consider, but cheap enough to call after every event. It may miss a
+ * scheduled collection. */
 void qfs_tombstone_gc_poll(QfsCoordinator *c);
 /* Ends any collection of tombstones, and forgets its progress. */
 void qfs_tombstone_gc_stop(QfsCoordinator *c);
