@@ -4,9 +4,10 @@
  * collects on command. It is safe for two hosts to collect concurrently. Work that fails is
  * retried in a later round. Every deletion is guarded (guard.h).
  *
- * If that host cannot delete from the bucket, it says so in ETCD_BLOCKED. The hosts whose bucket has
- * passed its checks (ownership.h) then collect garbage too. All of them do, because the next in line
- * may be read-only or of an earlier version. The other jobs stay with the lowest clock ID.
+ * If the host with the lowest clock ID cannot delete from the bucket, it says so in ETCD_BLOCKED.
+ * Every host that may delete from the bucket (ownership.h) then collects garbage too. No single
+ * successor is chosen, because it might be read-only or run an earlier version. Compaction and the
+ * purging of tombstones stay with the host that has the lowest clock ID.
  *
  * Invariant:
  * - Garbage is deleted only after this host has seen it unused for `gc_delay`, measured by its
@@ -42,10 +43,12 @@ typedef struct {
   GHashTable *unused, *unused_before;
   /* The keys in ETCD_GARBAGE_OBJECTS for which the current round has found a hold of the trash. */
   GHashTable *held;
-  /* A large trash holds many objects. If a round has found all objects held, later rounds skip them
-   * and their holds, and only ask etcd whether another object has been listed. */
+  /* A large trash keeps many objects alive, and reading them all in every round would be wasteful.
+   * If a round finds that the trash holds every listed object, later rounds skip the objects and
+   * their holds, and only ask etcd whether a new object has been listed as garbage. */
   struct {
-    gint64 revision; /* The objects up to this revision are held, or 0 if they must be read. */
+    /* The trash holds all objects listed up to this revision. 0 if they must be read again. */
+    gint64 revision;
     gint64 until_us;
     gint64 summary; /* The last revision of ETCD_TRASH_SUMMARY that this host has seen. */
     EtcdFuture *check;

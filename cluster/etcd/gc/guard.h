@@ -19,7 +19,7 @@
 
 typedef struct {
   guint64 session;          /* The session's ID, or 0 if the host has none. */
-  gboolean is_full;         /* It has none because etcd is full. */
+  gboolean is_full;         /* The host has no session because etcd is full. */
   gint64 settings_revision; /* EtcdSettings.revision */
 } EtcdGuard;
 

@@ -107,8 +107,9 @@ static QfsRecord *read_record(const char *key, GBytes *value) {
 
 /* ---- Walking to the root ---- */
 
-/* Ends the checks of a record. The walk follows if the record has damage to report by its path, or
- * if `must_reach_root` is set. */
+/* Ends the checks of a record. If they found damage, starts the walk to the root, which builds the
+ * path for the report. With `must_reach_root`, an intact record is walked too, to detect a cycle of
+ * directories. */
 static void walk_to_root(Check *check, gboolean must_reach_root) {
   if (check->problems->len == 0 && !must_reach_root)
     return;
@@ -131,8 +132,9 @@ static void take_ancestor(Check *check, const EtcdReply *reply) {
   g_autofree char *key = read_place(value_of(reply, 0));
   if (check->depth++ == 0)
     check->moves_revision = revision_of(reply, 1);
-  /* A missing directory is reported by the entries in it. Directories that move during the walk can
-   * look like a loop. */
+  /* The walk cannot reach the root. A missing ancestor is not reported here, because the first pass
+   * reports the entries in it. A cycle is reported only if no directory has moved during the walk,
+   * because a move can look like one. */
   if (key == NULL || check->ancestor == check->number || check->depth > QFS_DEPTH_MAX) {
     if (check->ancestor == check->number && g_strcmp0(key, check->key) == 0 &&
         check->moves_revision == revision_of(reply, 1))
@@ -160,7 +162,7 @@ static EtcdFuture *send_entry(Check *check) {
 }
 
 static void take_entry(Check *check, const EtcdReply *reply) {
-  /* An entry that has just been written was checked by its writer. */
+  /* Skip an entry that has changed since the scan read it. Its writer has just checked it. */
   if (revision_of(reply, 0) != check->revision)
     return;
   g_autofree char *place = read_place(value_of(reply, 2));
@@ -285,8 +287,10 @@ static EtcdFuture *send_confirmation(Check *check) {
   return etcd_send(check->scrub->io, txn);
 }
 
-/* A blob is deleted only after its region has dropped it or its value has become garbage, and no
- * region refers to such a blob again. */
+/* Reports an unreadable blob, unless the collector may have deleted it legitimately. That happens
+ * only after the region has dropped the blob or the whole value has become garbage, and nothing
+ * refers to a deleted blob again. A blob that is still referenced after the failed read is
+ * therefore damaged. */
 static void take_confirmation(Check *check, const EtcdReply *reply) {
   const EtcdKey name = blob_name(check);
   g_autofree EtcdRegion *region = etcd_region_decode(0, value_of(reply, 2));
@@ -321,7 +325,8 @@ static void take_region(Check *check, const EtcdReply *reply) {
   const gboolean is_same_version =
       is_in_use(check, reply) && g_bytes_equal(value_of(reply, 0), check->record->spans);
   const EtcdRow *row = etcd_row(reply, 2, 0);
-  /* The file of this entry was written after its deletion. */
+  /* The file was written after this trash entry was made, for example through an open descriptor.
+   * The chunk map no longer describes the entry's version, so there is nothing to verify. */
   if (is_in_trash(check) && is_in_use(check, reply) && !is_same_version) {
     walk_to_root(check, FALSE);
     return;
@@ -362,8 +367,9 @@ static EtcdFuture *send_file(Check *check) {
   return etcd_send(check->scrub->io, txn);
 }
 
-/* Every change of a hard link also writes its file. If the file is older than the scrub, the first
- * pass has therefore counted each link once. */
+/* Compares the file's link count with the links that the first pass found. Adding, moving or
+ * removing a link also writes the file's record, so the first pass has counted correctly if that
+ * record has not changed since the scrub began. */
 static void check_link_count(Check *check) {
   const Links *links = g_hash_table_lookup(check->scrub->links, &check->number);
   const guint count = links != NULL ? links->count : 0;
@@ -411,7 +417,7 @@ static void begin_file(Check *check, const EtcdRow *row) {
   check->scrub->files++;
   check->number = etcd_key_number(ETCD_PLACES, row->key, 0);
   check->key = read_place(row->value);
-  /* The first pass has reported a corrupt key for the file's entry. */
+  /* Skip a corrupt value of ETCD_PLACES. The first pass has reported it with the file's entry. */
   if (check->key != NULL)
     go_to(check, &check_file);
 }
@@ -511,8 +517,8 @@ static void end_scrub(EtcdScrub *scrub) {
     scrub->damaged_since_ms = 0;
   else if (scrub->damaged_since_ms == 0)
     scrub->damaged_since_ms = scrub->ended_ms;
-  if (scrub->last.problems ==
-      0) /* Whatever an earlier read has found, the stored data is intact. */
+  /* The stored data is intact, so stop reporting corruption that an earlier read has met. */
+  if (scrub->last.problems == 0)
     scrub->io->report_corruption_until_us = 0;
 }
 

@@ -6,9 +6,11 @@
 
 /* What etcd stores for a key besides its name and value, including a typical prefix. */
 #define ROW_OVERHEAD_BYTES 80
-/* A commit also has conditions on ETCD_CLOCK_FLOOR and for its guard, and fewer further writes. */
+/* Each tombstone takes one condition and one operation. This leaves room for the condition on
+ * ETCD_CLOCK_FLOOR and the two of the guard, and for the writes that send_purge adds. */
 #define BATCH_MAX (ETCD_COMMIT_OPS_MAX - 3)
-/* A deletion gets its ctime when it is requested, and its timestamp when it is decided. */
+/* A deletion gets its ctime when it is requested, and its timestamp when it is decided. The
+ * timestamp can therefore be later than the ctime, by at most about this much. */
 #define DECISION_DELAY_MS 60000
 
 void etcd_tombstones_begin(EtcdTombstones *tombstones, EtcdGuard guard, gint64 before_ns,
@@ -29,8 +31,9 @@ void etcd_tombstones_clear(EtcdTombstones *tombstones) {
   etcd_drop(&tombstones->future);
 }
 
-/* Returns TRUE if a clock has reached the tombstone's timestamp: either this host's, or the wall
- * clock of the host that deleted the key. */
+/* Returns TRUE if the tombstone's timestamp may have come from a clock, and FALSE if it must be an
+ * explicit timestamp in the future. The clocks to compare with are this host's and, through the
+ * ctime, the wall clock of the host that deleted the key. */
 static gboolean may_be_automatic(const QfsRecord *tombstone, const QfsHybridClock *clock) {
   const gint64 timestamp_ms = (gint64)(tombstone->timestamp >> QFS_CLOCK_MS_SHIFT);
   return tombstone->timestamp < ETCD_CLOCK_FOLLOWED_MAX &&
@@ -71,7 +74,8 @@ static EtcdPurge next_purge(EtcdTombstones *tombstones, const EtcdSession *sessi
       count_kept(&tombstones->kept, row);
       continue;
     }
-    /* A directory's tombstone is not batched, because its additional condition often fails. */
+    /* A directory's tombstone is deleted only if no tombstones are left inside the directory. That
+     * condition often fails and would fail a whole batch, so it gets a transaction of its own. */
     EtcdPurge alone = {0}, *purge = tombstone->number != 0 ? &alone : &tombstones->batch;
     add_removal(purge, row, tombstone, &session->clock);
     if (is_early && tombstones->before_ns != 0)
@@ -89,7 +93,8 @@ static EtcdPurge next_purge(EtcdTombstones *tombstones, const EtcdSession *sessi
 static EtcdFuture *send_purge(EtcdCommits *commits, EtcdPurge purge) {
   const EtcdMirror *mirror = commits->session->mirror;
   if (purge.timestamp > etcd_mirror_counter(mirror, ETCD_CLOCK_FLOOR)) {
-    /* A new floor makes all writes in flight start again, so it covers the rest of the pass too. */
+    /* Each change of the floor makes all writes in flight start again. Raise it to this host's
+     * latest timestamp, so that the rest of the pass rarely has to change it again. */
     const guint64 last = commits->session->clock.last;
     const guint64 floor = MAX(purge.timestamp, last < ETCD_CLOCK_FOLLOWED_MAX ? last : 0);
     etcd_if_revision(purge.txn, ETCD_REVISION_BELOW, ETCD_CLOCK_FLOOR, NULL, mirror->applied + 1);
