@@ -5,7 +5,8 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/requests/call.h"
 
-/* Saves the history cut, on condition that the settings from which it follows are still current. */
+/* If the setting `history` changes, adds the new history cut (cluster/settings.h) to `txn`. The cut
+ * is computed from the current settings, so the commit fails if they change meanwhile. */
 static void put_history_cut(const EtcdHost *host, const QfsSettings *changes, EtcdTxn *txn) {
   if (!changes->is_set[QFS_SETTING_HISTORY])
     return;
@@ -45,7 +46,8 @@ static void step(EtcdCall *call) {
     send_commit(call);
 }
 
-/* Collection also starts after a failure, because a full etcd accepts no setting until then. */
+/* Lets garbage collection begin, even if the request has failed. A full etcd accepts no setting
+ * until a collection has freed space. */
 static void clear(EtcdCall *call) {
   call->host->awaits_settings = FALSE;
 }

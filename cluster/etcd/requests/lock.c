@@ -61,7 +61,8 @@ static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other
     etcd_lock_queue_join(&call->host->lock_queue, &lock->waiter);
   if (!etcd_mirror_confirm(&call->host->mirror, call->since_us))
     return;
-  /* Under etcd's alarm, a holder cannot mark its lock as closing. */
+  /* While etcd is full, a holder cannot mark its lock as closing, so any lock may be about to be
+   * released. */
   const gboolean may_be_closing =
       state == ETCD_LOCK_CLOSING || etcd_space_has_alarm(&call->host->space);
   if (waits) {
@@ -93,7 +94,8 @@ static void take_in_turn(Lock *lock) {
     etcd_lock_queue_join(&host->lock_queue, waiter);
     etcd_call_progress_while_in_touch(call);
   } else if (etcd_locks_prepare_taking(&host->locks, waiter->number, &waiter->wanted)) {
-    /* A late lock is never granted, but a late downgrade is kept, because others may rely on it. */
+    /* If the commit is applied after the request has timed out, the host releases the lock again. A
+     * downgrade cannot be undone, because other hosts may already have taken shared locks. */
     call->undoes_late_commit = !is_downgrade(&host->locks, waiter);
     EtcdTxn *txn = etcd_txn_new();
     etcd_lock_queue_add_to(&host->lock_queue, waiter, txn);
@@ -143,8 +145,9 @@ static void step_unlock(EtcdCall *call) {
   const QfsRequest *request = call->request;
   gboolean has_news;
   if (request->flags.lock & QFS_LOCK_CLOSING) {
-    /* The mark is renewed at each step, so that its time counts from the answer. A host that is
-     * out of touch with etcd does not delay every close(2). */
+    /* Renew the closing mark at each step, so that it lasts its full time after the answer. Wait
+     * for etcd to store the mark only while the lease is valid, so that an outage does not delay
+     * every close(2). */
     etcd_locks_mark_closing(&host->locks, request->lock.number);
     has_news = host->stepped_us < host->session.valid_until_us;
   } else {
