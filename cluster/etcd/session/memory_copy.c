@@ -7,13 +7,17 @@
 /* Hosts that start or reconnect together spread their loads over this time. */
 #define SPREAD_US G_USEC_PER_SEC
 #define RETRY_US (10 * G_TIME_SPAN_MINUTE)
-#define FAILURES_MAX 9 /* Each failure doubles the spread, up to about RETRY_US. */
-/* No store takes fewer bytes for its average key. */
+/* Each failed load doubles SPREAD_US, at most this many times, which makes it about RETRY_US. */
+#define FAILURES_MAX 9
+/* A lower bound of the memory for an average key. With it, the number of keys alone can show that a
+ * store is too large to load. */
 #define KEY_BYTES_MIN 200
-/* etcd visits all remaining keys of a range for each page, so pages should be large. It can limit only
- * their rows, so the limit starts low and then follows the size of the rows. */
+/* Pages should be large, because etcd visits all remaining keys of the range for each one. A
+ * request can limit only the number of rows, not their bytes, so the row limit starts low and then
+ * adapts to the size of the rows received. */
 #define PAGE_BYTES_MAX (4 << 20)
-/* Other calls wait behind a page, so on a slow link it holds only what arrives in PAGE_US. */
+/* Other requests share the connection and wait while a page is transferred. On a slow link, pages
+ * therefore shrink to what arrives in this time. */
 #define PAGE_US (G_USEC_PER_SEC / 2)
 #define PAGE_BYTES_MIN (128 << 10)
 #define FIRST_PAGE_ROWS 512
@@ -207,7 +211,8 @@ static void become_whole(EtcdMemoryCopy *copy) {
 static void follow_link_speed(EtcdMemoryCopy *copy, gsize received) {
   const gint64 took_us = MAX(etcd_now_us(copy->io) - copy->page.sent_us, 1);
   const gsize bytes = received * PAGE_US / (gsize)took_us;
-  /* A short page that came in time measures only the latency. */
+  /* A small page that arrived in time says more about the latency than about the bandwidth, so it
+   * must not shrink the next page. */
   if (took_us > PAGE_US || bytes > copy->page.bytes)
     copy->page.bytes = (guint)CLAMP(bytes, PAGE_BYTES_MIN, PAGE_BYTES_MAX);
 }

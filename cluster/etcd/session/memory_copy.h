@@ -1,8 +1,9 @@
 /* memory_copy.h - all files of a small store, which a host with `stale_reads` keeps in memory.
  *
- * A service rereads the files in conf.d while etcd is down. A cache cannot serve it, because a cache
- * does not know which names it lacks. The watch already delivers every change, so a host that has read
- * the store once can know them all. That copy is *whole*: a key that it lacks does not exist.
+ * Suppose that a service rereads the files in conf.d while etcd is down. A cache cannot serve it,
+ * because a cache cannot tell a name that does not exist from one that it has not loaded.
+ * The watch already delivers every change, so a host that has read the store once can know all
+ * names. Such a copy is *whole*: a key that it lacks does not exist.
  *
  * The copy holds ETCD_ENTRIES, ETCD_TAILS and ETCD_PLACES. It omits the tombstones, of which a busy
  * store has more than files, and the chunks of large values. It is separate from the mirror's cache, so
@@ -11,8 +12,9 @@
  *   waiting --> counting --> loading --> whole      From any state, the copy can return to `waiting`.
  *
  * The copy takes watch events from before the count is sent, and reads its pages at the revision of the
- * count. An event is therefore never older than a page, and wins. For the same reason, a deleted key
- * keeps an entry without a value until the last page has arrived.
+ * count. If both an event and a page have a key, the event is therefore never older, and takes
+ * precedence. A deleted key keeps an entry without a value until the last page has arrived, so that
+ * a page cannot bring the key back.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.
  */

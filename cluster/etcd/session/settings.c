@@ -26,7 +26,8 @@ static void load(EtcdSettings *settings) {
     if (slot != NULL && qfs_setting_applies(i, TRUE))
       load_saved(settings, i, slot->value);
   }
-  /* Another version may have settings that this one does not know. */
+  /* Take the revision from all saved keys, including settings that only another version knows.
+   * Guards (gc/guard.h) compare it with the whole range. */
   ETCD_FOR_EACH (slot, settings->mirror, ETCD_SETTINGS)
     settings->revision = MAX(settings->revision, slot->revision);
 }

@@ -100,7 +100,8 @@ static void write_sample(EtcdStoreClock *clock, EtcdTxn *txn, gint64 offset_us, 
   etcd_write_number(out, (guint64)MAX(now_us + offset_us, 0));
   etcd_write_number(out, (guint64)MAX(wall_us(clock), 0));
   etcd_write_number(out, (guint64)mirror_of(clock)->applied);
-  /* Version 0.8 reads only this copy of `is_set`, and would follow a read-only mount. */
+  /* `is_set` is written twice. Hosts of version 0.8 read only this first copy. A read-only mount
+   * writes FALSE here, because those hosts would otherwise take their time from it. */
   etcd_write_number(out, is_set && !is_read_only);
   etcd_write_number(out, mirror_of(clock)->io->env->clock_id);
   etcd_write_number(out, (guint64)now_us);
@@ -140,8 +141,9 @@ static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
   return sample->is_set && clock->asked_revision != 0 && sample->revision >= clock->asked_revision;
 }
 
-/* Unless the sample says so, the reservation shows whether a session is read-only, because read-only
- * mounts take their clock IDs from the top (session.h). */
+/* Returns TRUE if the session is writable. Its sample says so, unless it has none or runs version
+ * 0.8. The clock ID in its reservation then decides, because read-only mounts take the highest IDs
+ * (session.h). */
 static gboolean is_writable(const EtcdSlot *reservation, const Sample *sample) {
   if (sample->written != 0 && !sample->is_legacy)
     return !sample->is_read_only;
@@ -180,8 +182,8 @@ static Others look_at_others(const EtcdStoreClock *clock) {
       continue;
     const Sample sample = sample_of(clock, session);
     const gboolean may_write = is_writable(reservation, &sample);
-    /* An older read-only mount of version 0.8 answers this session. If its answers counted as
-     * questions, the two would never stop. */
+    /* Ignore an older read-only mount of version 0.8, which answers this session's samples. If this
+     * session answered those answers in turn, the two would never stop writing. */
     if (!may_write && sample.is_legacy && sample.is_set && reservation->revision < age)
       continue;
     gint64 *last = sample.is_set ? &others.last_question : &others.last_newcomer;
@@ -198,7 +200,7 @@ static Others look_at_others(const EtcdStoreClock *clock) {
   return others;
 }
 
-/* Returns the lowest offset that `sample` allows. */
+/* Returns the lowest offset that `sample` allows, which assumes that it arrived without delay. */
 static gint64 earliest_us(const Sample *sample) {
   return sample->time_us - sample->seen_us;
 }
@@ -216,9 +218,10 @@ static gint64 adjusted_us(const EtcdStoreClock *clock, gint64 offset_us, const S
   return lead_us < 0 || is_ahead ? earliest_us(sample) : offset_us;
 }
 
-/* Returns the offset that the host has without any other host. That is the one of its previous session,
- * which even a host with a wrong wall clock can continue, unless it may be out of date: a paused machine
- * sees its wall clock step, and a host that has committed meanwhile may have restarted the clock. */
+/* Returns the offset to use if no other host gives the time. The offset of the previous session is
+ * preferred, because it is right even if the wall clock is wrong. The wall clock is used if that
+ * offset may be out of date: a jump of the wall clock suggests that the machine was paused, and
+ * after a new commit another host may have restarted the store's clock. */
 static gint64 own_offset_us(const EtcdStoreClock *clock) {
   const gboolean is_current = mirror_of(clock)->head == clock->seen_head &&
                               ABS(wall_offset_us(clock) - clock->wall_offset_us) < PERIOD_US;
@@ -236,7 +239,8 @@ static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
     *offset_us = writer_offset_us(&others->neighbour);
     return &others->neighbour;
   }
-  /* A younger source would follow this session, and so adopt the error of the estimate. */
+  /* Do not estimate from the sample of a younger session. That session follows this older one, and
+   * would adopt the error of the estimate. */
   if (!others->follows_source)
     return NULL;
   const Sample *source = &others->source;
@@ -248,8 +252,10 @@ static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
   return source;
 }
 
-/* A host that finds etcd too full to ask still reads, and must know which keys are due. In doubt it
- * takes the last sample, which hides no key early. Its session never inherits that guess. */
+/* Sets a provisional time for a host that cannot ask for the time because etcd is full. The host
+ * still serves reads, and must know which keys have expired. Without a better estimate it takes the
+ * time of the source's last sample, which is in the past and so hides no key early. A session never
+ * publishes this guess as the store's time. */
 static void guess(EtcdStoreClock *clock, const Others *others) {
   gint64 offset_us = wall_offset_us(clock);
   if (estimate(clock, others, &offset_us) == NULL && others->source.is_set)
@@ -265,7 +271,8 @@ static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *
   *out_offset_us = own_offset_us(clock);
   if (others->older == 0 && !others->source.is_set)
     return TRUE;
-  /* An answer that took longer than a period says too little, and the question is repeated. */
+  /* An answer that took longer than PERIOD_US bounds the offset too loosely. It is ignored, and the
+   * session asks again. */
   if (others->answer.is_set && others->answer.seen_us - clock->asked_us <= PERIOD_US) {
     basis = &others->answer;
     *out_offset_us = adjusted_us(clock, *out_offset_us, basis);
@@ -295,7 +302,8 @@ static void acquire(EtcdStoreClock *clock, const Others *others) {
     set(clock, writer_offset_us(&own));
     return;
   }
-  /* Only the watch can end the wait, so it is restarted if it stays silent. */
+  /* The answer, or the end of the awaited session, can arrive only through the watch. Have the
+   * mirror restart the watch if it stays silent. */
   if (monotonic_us(clock) - clock->joined_us >= ANSWER_TIMEOUT_US)
     etcd_mirror_reach(mirror_of(clock), G_MAXINT64);
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
@@ -321,7 +329,8 @@ static gboolean must_write(const EtcdStoreClock *clock, const Others *others) {
     return FALSE;
   if (!own.is_set || ABS(skew_us - (own.wall_us - own.time_us)) > SKEW_CHANGE_US)
     return TRUE;
-  /* A read-only session answers nobody. It asks a source that has joined since its last question. */
+  /* A read-only session gives the time to nobody, so it never answers. It writes only to ask the
+   * time of a source that has joined since its last question. */
   if (clock->session->is_read_only)
     return others->source_age > clock->asked_revision;
   return others->last_newcomer > own.revision ||

@@ -51,8 +51,9 @@ typedef struct {
   /* The last write of the session's key that etcd has confirmed: when it was sent, and its revision,
    * which is 0 before the first one. */
   gint64 asked_us, asked_revision;
-  /* The last commit that the host saw while its session had the time, and the offset of its wall clock
-   * in that session's last sample. */
+  /* The last commit that the host saw while its session had the time, and the wall-clock time minus
+   * the monotonic time in that session's last sample. They show a later session whether it may
+   * continue with `offset_us`. */
   gint64 seen_head, wall_offset_us;
   gint64 look_us; /* When to compare the samples again. */
   EtcdFuture *future;
