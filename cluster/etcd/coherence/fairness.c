@@ -1,8 +1,8 @@
 /* fairness.c - requests and checks the turns of hosts that compete to write one key. */
 #include "cluster/etcd/coherence/fairness.h"
 
-/* Returns the oldest request for the key with this hash, or NULL. Starts its time if it is new in
- * that place. */
+/* Returns the oldest request for a turn on the key with this hash, or NULL. Records when that
+ * request was first seen at the front of the queue, because its time limit counts from then. */
 static const EtcdSlot *current_turn(const EtcdMirror *mirror, guint64 hash) {
   const EtcdKey table = etcd_table(ETCD_TURNS, hash);
   const EtcdSlot *first = NULL;
@@ -53,7 +53,8 @@ gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const 
   return TRUE;
 }
 
-/* Returns the written key that has changed last. A rename may compete for either of its names. */
+/* Returns the key that most likely caused the conflict: of those that `decision` writes, the one
+ * that has changed most recently. A rename, for example, may conflict on either of its names. */
 static const char *contended_key(EtcdMirror *mirror, const QfsTxn *decision) {
   const char *contended = decision->writes[0].record->key;
   gint64 newest = 0;

@@ -33,8 +33,8 @@ static gboolean is_announced(const EtcdSession *session, const File *file) {
   return file->announced_in != 0 && file->announced_in == session->id;
 }
 
-/* Brings one announcement a step closer to its count. Returns TRUE if the file needs no entry
- * any more. */
+/* Announces a file in etcd if this host runs it, and deletes the announcement if not. Returns TRUE
+ * if the file needs no entry in `files` any more. */
 static gboolean step_file(gpointer number, gpointer value, gpointer data) {
   EtcdPrograms *programs = data;
   File *file = value;
