@@ -18,8 +18,9 @@
 
 #include "cluster/etcd/protocol/txn.h"
 
-/* An idle host cannot tell whether an upload or a download would succeed again. It reports a failed
- * one for less time than the example alerts wait, so that a single failure raises no alert. */
+/* The status reports a failed upload or download for this long, because an idle host cannot tell
+ * whether the bucket works again. The example alert rules wait longer than this, so a single
+ * failure raises no alert. */
 #define ETCD_BUCKET_FAULT_US (45 * G_USEC_PER_SEC)
 
 /* Receives the output of a watch. With ETCD_OK, `events` is a borrowed array of EtcdRow with all

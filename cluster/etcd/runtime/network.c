@@ -16,7 +16,8 @@ static gint64 env_now_us(EtcdEnv *env) {
   return qfs_boottime_us();
 }
 
-/* The monotonic clock starts at each boot, and has an offset in each time namespace. */
+/* Returns an ID that two processes share only if they read the same monotonic clock, or 0 if it is
+ * unknown. That clock starts anew at each boot, and has its own offset in each time namespace. */
 static guint64 identify_clock(void) {
   g_autofree char *boot = NULL, *offsets = NULL;
   if (!g_file_get_contents("/proc/sys/kernel/random/boot_id", &boot, NULL, NULL))
@@ -99,7 +100,9 @@ static void on_marker(const EtcdReply *reply, gpointer data) {
   bucket_list(network->bucket, prefix, after, listing->done, listing->user_data);
 }
 
-/* Another host may have put a claim into an empty replacement of the bucket, but none puts the marker. */
+/* Lists the claims only if the bucket still has the store's marker. The claims alone cannot show
+ * that the bucket was replaced with an empty one, because another host may already have written a
+ * new claim. No running host writes the marker again. */
 static void on_marker_listed(const EtcdReply *reply, gpointer data) {
   g_autofree Listing *listing = data;
   g_autofree char *prefix = listing->prefix;

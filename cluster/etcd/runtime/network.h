@@ -20,7 +20,8 @@ typedef struct {
   /* If the store was opened during an outage of the bucket, the object that identifies the bucket
    * (open_store.h), and otherwise NULL. A listing first looks for it, and then enters `subfolder`. */
   char *unchecked_marker, *subfolder;
-  char *marker; /* That object in any case, or NULL if the store has not adopted the bucket. */
+  /* The name of that marker object, even without an outage. NULL if the store has no bucket yet. */
+  char *marker;
 } Network;
 
 /* Reads the certificates and secrets, and starts connecting to etcd. `config` is borrowed.
