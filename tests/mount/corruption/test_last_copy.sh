@@ -165,4 +165,20 @@ unmount_store
 undo symbolic_link 2
 mount_store || exit 1
 passes "that remedy brings all files back" has_all_files
+unmount_store
+
+# Neither a new store nor a move deletes a chunk file that has been separated from its database.
+rm -r "$store"
+mount_store nodes=1 && fill && unmount_store && mkdir "$work/away" || exit 1
+mv "$store"/{store.conf,node-1/replica.db} "$work/away"
+rm -f "$store/node-1/store.conf"
+fails_with 2 "replica.db is missing" "no store is created over the files of a missing database" \
+  "$QUORUMFS" mount -q -o "store=$store" "$mnt"
+mv "$work/away/store.conf" "$store" && mv "$work/away/replica.db" "$store/node-1"
+mv "$store/node-1/replica.db-data" "$work/away"
+fails_with 2 "would be deleted" "a node is not moved over its own chunk file" \
+  "$QUORUMFS" mount -q -o "store=$store,node1=$work/away" "$mnt"
+mv "$work/away/replica.db-data" "$store/node-1"
+mount_store "node1=$work/away" || exit 1
+passes "all files are served once they are together again" has_all_files
 finish
