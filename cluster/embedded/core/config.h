@@ -37,7 +37,8 @@ typedef struct {
   guint scrub_period_s;
   /* Wall-clock time at which the last scrub ended, or 0 if no scrub has ended. */
   gint64 scrubbed_ms;
-  gint64 collected_ms; /* The same for the last collection of tombstones. */
+  /* Likewise, the time at which the last garbage collection of tombstones ended. */
+  gint64 collected_ms;
   gboolean create; /* TRUE if the store is being created, so that there is nothing to recover. */
   char store[37];  /* UUID of the store if it is being created. */
   /* Optional callback for a key that changed without a request, as in recovery, so that caches
@@ -56,14 +57,16 @@ typedef struct {
    * call back into the coordinator. */
   void (*scrubbed)(gint64 at_ms, gpointer data);
   gpointer scrubbed_data;
-  /* The same for a collection of tombstones. Without it, collected_ms is ignored. */
+  /* Like `scrubbed`, but called when a garbage collection of tombstones has ended. If this callback
+   * is NULL, collected_ms is ignored. */
   void (*collected)(gint64 at_ms, gpointer data);
   gpointer collected_data;
   /* Optional callback that saves the chunk rows (QfsChunk, without data) that no disk can read. It
    * must not call back into the coordinator. */
   void (*unreadable)(GArray *rows, gpointer data);
   gpointer unreadable_data;
-  /* The rows that were saved last, or NULL. The array must outlive the coordinator. */
+  /* The rows that the `unreadable` callback last saved in an earlier mount, or NULL. The array must
+   * outlive the coordinator. */
   const GArray *unreadable_rows;
   /* Optional callback, called when data may have been lost with `nodes`, which were evicted or
    * had corrupt rows. It is called before an eviction request is answered and must not call back

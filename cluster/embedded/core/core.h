@@ -44,7 +44,8 @@ void qfs_wake_at(QfsCoordinator *c, gint64 at_us);
  * number. */
 guint64 qfs_next_seq(QfsCoordinator *c);
 
-/* How far the ceilings that the nodes store are ahead of the clock and of the last file number. */
+/* The nodes store upper bounds (ceilings) for timestamps and file numbers, so that a restart never
+ * issues one twice. A new ceiling is this far ahead of the clock or of the last file number. */
 #define QFS_CEILING_AHEAD_MS 60000
 #define QFS_NUMBERS_AHEAD 65536
 
@@ -124,8 +125,8 @@ struct QfsCoordinator {
   /* The last file number that was issued, and the highest that may be issued. */
   guint64 next_number, number_ceiling;
   gboolean raising_ceiling;
-  gint64
-      ceiling_retry_us; /* After full disks have refused a ceiling, the time of the next attempt. */
+  /* If the nodes lacked the space to store a new ceiling, the time of the next attempt. */
+  gint64 ceiling_retry_us;
 
   GQueue ops;     /* Operations in progress (QfsOp), ordered by deadline. */
   GQueue stalled; /* Operations (QfsOp) that cannot proceed now and wait to be resumed. */
@@ -174,9 +175,9 @@ static inline void qfs_view_recheck_later(QfsCoordinator *c) {
   c->recheck.view = TRUE;
 }
 
-/* Called when writes may have been waiting for something that is gone, such as a joining node or a
- * refused write. After the view has been checked, and once it is stable, the writes in flight are
- * sent or completed as far as possible. */
+/* Called when an obstacle to writes has disappeared, such as a node that was joining or a write
+ * that was refused. Once the view has been checked and is stable, the writes in flight are sent or
+ * completed as far as possible. */
 static inline void qfs_writes_recheck_later(QfsCoordinator *c) {
   c->recheck.writes = TRUE;
   qfs_view_recheck_later(c);

@@ -53,7 +53,7 @@ typedef struct {
   QfsListeners losses_accepted;
   QfsListeners durable_mark;  /* A sync round has succeeded. */
   QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
-  /* A file is about to lose a name or its value, and may be offered to the trash. */
+  /* A file is about to be deleted or overwritten, and its old version may go to the trash. */
   QfsListeners before_deletion;
   /* A write has run out of disk space. The write waits if a listener can free some space. */
   QfsListeners out_of_space;
@@ -81,10 +81,11 @@ typedef struct {
    * snapshot, or if even the timestamp of the original record is unknown. */
   void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsRecord *lost);
 
-  /* A removal waits for space, if this returns TRUE. See gc/tombstone_gc.h. */
+  /* Tries to free space for a removal by purging tombstones. Returns TRUE if the removal should
+   * wait for that. See gc/tombstone_gc.h. */
   gboolean (*purge_for_space)(QfsCoordinator *c, guint node, gint64 since_us);
 
-  /* ---- Questions about the jobs that a view waits for. They change nothing. ---- */
+  /* ---- Queries about the jobs that can delay a change of view. They have no side effects. ---- */
   /* See recovery/catchup.h. */
   gboolean (*catchup_ready)(const QfsCoordinator *c, const QfsPeer *peer);
   QfsNodeSet (*catchup_sources)(const QfsCoordinator *c, const QfsPeer *peer);
