@@ -127,7 +127,8 @@ static void add_children(QfsMessage *reply, const GPtrArray *records) {
   }
 }
 
-/* Adds to the reply the files whose chunks the scrub must look for. Only one replica names each. */
+/* Adds to the reply the large files without holes, so that the scrub can check that all their
+ * chunks exist. To avoid duplicates, only the lowest-numbered replica of a file reports it. */
 static void add_large_files(QfsMessage *reply, const QfsMessage *request, guint number,
                             const GPtrArray *records) {
   for (guint i = 0; i < records->len; i++) {

@@ -140,10 +140,11 @@ static void start_survey(QfsChunkSurvey *survey, const QfsRead *read, QfsReplica
   qfs_chunk_survey_init(survey, replica, read->object, read->spans, read->index, end);
 }
 
-/* Advances read->index to the next chunk that may have data, or to read->end, and adds the rows that
- * it has listed to *n_rows. A removed chunk keeps an empty row, which may be all that hides older
- * data, and a file can have any number of these. The replica skips them in one query, except those
- * that do hide data, as for a snapshot. */
+/* Advances read->index to the next chunk that may have data, or to read->end, and adds the number
+ * of rows listed to *n_rows. A removed chunk leaves an empty row, which hides any older rows of
+ * that chunk, and a file can have any number of these. chunk_skip_empty skips them in one query,
+ * but stops at an empty row that hides data, such as data kept for a snapshot. The survey skips
+ * those. */
 static gboolean skip_holes(QfsRead *read, QfsReplica *replica, guint *n_rows, GError **error) {
   if (!replica->ops->chunk_skip_empty(replica, read->object, qfs_spans_newest(read->spans),
                                       &read->index, error))

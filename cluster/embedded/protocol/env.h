@@ -27,7 +27,8 @@ typedef enum {
   QFS_READ_SEEK,
   QFS_READ_NUMBERED,
   QFS_READ_PATCHES, /* Counts the patches of one chunk. */
-  /* Like SEEK, but finds the first chunk that has no whole row, in the version or after it. */
+  /* Like SEEK, but finds the first missing chunk: one for which neither this version nor a later
+   * write has a row with the whole chunk. */
   QFS_READ_GAP
 } QfsReadKind;
 
@@ -79,7 +80,8 @@ typedef struct {
    * for no row. A node that has the same row returns `expected` without reading its own data. */
   gboolean confirms;
   QfsRecord *expected;
-  /* For the coordinator's use: the last of the requested replies is not worth a long wait. */
+  /* For the coordinator's use: TRUE if the last of the requested replies only confirms the others,
+   * so that the read may go on without it if it is late. */
   gboolean last_is_optional;
   /* ---- Result of the read ---- */
   /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed. */

@@ -22,8 +22,9 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);
 
 /* Returns TRUE if the node with this metadata, which must include a view, is a replica of the row
- * with this hash and sequence number, either in the view's base set or as a stand-in. A node whose keys
- * have been taken over counts as part of the base set, because it gets them back when it returns. */
+ * with this hash and sequence number, either regularly (in the view's base set) or as a substitute
+ * for an unavailable node. A node whose keys other nodes have taken over still counts as part of
+ * the base set, because it gets those keys back when it returns. */
 gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash, guint64 seq);
 
 /* The hash and equality functions of a GHashTable whose keys point to a QfsObjectId. */
