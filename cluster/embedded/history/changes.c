@@ -59,7 +59,8 @@ static void add_row(Changes *changes, const QfsRecord *row) {
   g_autofree char *original = qfs_history_key_original(row->key, &until);
   const gboolean is_in_from = row->birth <= changes->from && changes->from <= until,
                  is_in_to = row->birth <= changes->to && changes->to <= until;
-  /* A directory or hard link that has moved since both states is needed to find their paths. */
+  /* Also report the old name of a directory or hard link that has moved after both compared states.
+   * The caller needs it to find the paths that files had in those states. */
   const gboolean is_old_name =
       original != NULL && is_in_to && (row->kind == QFS_KIND_DIRECTORY || qfs_record_is_link(row));
   if (row->is_placeholder || qfs_record_is_lost(row) ||
@@ -160,7 +161,8 @@ static void begin(QfsCoordinator *c, QfsOp *op) {
     qfs_op_park(c, op);
     return;
   }
-  /* The nodes that have acknowledged a recent write may have failed since. */
+  /* Include the writes in flight, which the scan could miss: the nodes that acknowledged such a
+   * write may have failed since. */
   for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     const GPtrArray *records = ((const QfsReplicatedWrite *)link->data)->message->records;
     for (guint i = 0; records != NULL && i < records->len; i++)

@@ -21,13 +21,16 @@
 
 /* Takes ownership of a discarded snapshot whose deletion is on stable storage. */
 void qfs_discarded_add(QfsCoordinator *c, QfsSnapshotEntry *entry);
-/* Records that a snapshot is due, unless that is known since the newest snapshot or there is none.
- * Must be called before a change gets its sequence number. */
+/* Records that an automatic snapshot is due. Does nothing if a gap has already been recorded since
+ * the newest snapshot, or if the store has no snapshot. Must be called before a change gets its
+ * sequence number. */
 void qfs_discarded_note_change(QfsCoordinator *c);
-/* Called once the snapshots are loaded. A crash may have kept a change and lost the record that
- * preceded it. Unless the store was idle, its last snapshot therefore counts as changed at once. */
+/* Called once the snapshots are loaded. A crash may have kept a change but lost the record, sent
+ * just before it, that a snapshot was due. Unless the store was idle when it stopped, this function
+ * therefore assumes that a change directly followed the last snapshot. */
 void qfs_discarded_note_start(QfsCoordinator *c);
-/* Moves the snapshots that are not due yet by `longer_ms`, which may be negative. */
+/* Called when the snapshot interval changes by `longer_ms`, which may be negative. Shifts each due
+ * time that is still in the future by that amount. */
 void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms);
 /* Writes the records of due snapshots that could not be written so far, if that is possible now. */
 void qfs_discarded_store(QfsCoordinator *c);
@@ -40,6 +43,7 @@ void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken);
 gint64 qfs_discarded_gap(const QfsCoordinator *c, guint64 position, guint64 next);
 /* Deletes the records of the snapshots that would have expired now that `newest` is readable. */
 void qfs_discarded_expire(QfsCoordinator *c, const QfsSnapshotEntry *newest);
-/* Deletes the records that neither a snapshot nor a trash entry precedes. With `history=0`, under
- * which no record expires, also deletes those that only continue a gap. */
+/* Deletes the records that are older than all snapshots and all trash entries, and so are no longer
+ * needed. With `history=0` no record expires, so this also deletes all but the first of the records
+ * between two snapshots: one is enough to show the gap. */
 void qfs_discarded_prune(QfsCoordinator *c);

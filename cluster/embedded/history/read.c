@@ -29,8 +29,9 @@
 #include <string.h>
 
 #define HISTORY_PAGE 1024
-/* The entry of a hard link's file is at most this many sequence numbers after that of the link, because
- * each other record of the transaction stores at most one version in between. */
+/* Deleting a hard link stores one trash entry for the link and one for its file. The second follows
+ * the first by at most this many sequence numbers, because each other record of the transaction
+ * stores at most one historical version in between. */
 #define LINKED_SPAN (QFS_TXN_WRITES_MAX - 1)
 
 static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
@@ -133,7 +134,9 @@ static void historical_found(QfsCoordinator *c, QfsStatus status, GPtrArray *rec
   const QfsRecord *first = records->len > 0 ? records->pdata[0] : NULL;
   g_autofree char *key = first != NULL ? qfs_history_key_original(first->key, NULL) : NULL;
   const gboolean is_of_key = g_strcmp0(key, search->key) == 0;
-  if (is_of_key) /* This version is older than the current one, and decides. */
+  /* A historical version that outlived the snapshot takes precedence over a current version of
+   * unknown age. */
+  if (is_of_key)
     g_clear_pointer(&search->fallback, qfs_record_unref);
   if (is_of_key && existed_at(first, search->op->request->snapshot))
     qfs_fetch(c, first->key, historical_fetched, search);
@@ -196,7 +199,9 @@ static void linked_value_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord 
   entry_fetched(c, status, qfs_trash_entry_is_replaced(record) ? record : NULL, search);
 }
 
-/* A key without an entry may have the number of a hard-linked file in place of a directory's. */
+/* If the key has no trash entry, it may stand for a replaced value of a file with hard links. Such
+ * a key has the file's number in place of the directory's (storage/record/trash_entry.h), so look
+ * under the file's own key. */
 static void name_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
   Search *search = data;
   if (status != QFS_OK || qfs_record_exists(record)) {
@@ -231,8 +236,10 @@ static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *r
     entry_fetched(c, status, NULL, search);
 }
 
-/* The file of a hard link gets an entry directly after that of each removed name. A later entry
- * may have other content. Its replaced values are found only by their exact UNTIL. */
+/* Finds the trash entry of `key` with the UNTIL that the request gives. For the file behind a hard
+ * link, that is the UNTIL of the removed link, and the file's own entry was stored just after it.
+ * The search therefore covers the next LINKED_SPAN sequence numbers, but no more, because a later
+ * entry may have other content. An entry for a replaced value must match the UNTIL exactly. */
 static void fetch_from_trash(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                              gpointer data) {
   Search *search = g_new(Search, 1);
@@ -259,7 +266,9 @@ typedef struct {
   char *cut;
   GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;
-  char *decided;   /* The last key whose first version that outlived the snapshot has been seen. */
+  /* The last key whose version in the snapshot has been determined. Its remaining historical
+   * versions are skipped. */
+  char *decided;
   GPtrArray *page; /* The finished page, whose hard links are being completed. */
   guint next;      /* The index in `page` of the next entry to examine. */
 } List;
@@ -285,7 +294,8 @@ static gboolean is_behind_cut(const List *list, const char *name) {
 
 static void complete_links(QfsCoordinator *c, QfsOp *op);
 
-/* A file that cannot be read is reported by its lookup, and must not fail the listing. */
+/* If the file behind a link cannot be read, the listing still succeeds. A later lookup of that name
+ * reports the error. */
 static void linked_file_found(QfsCoordinator *c, QfsStatus status, QfsRecord *file, gpointer data) {
   QfsOp *op = data;
   List *list = op->extra;

@@ -44,8 +44,10 @@ typedef struct QfsHistoryJobs {
   QfsBudgetProgress budget;
   QfsShortened shortened;
   QfsLosses *losses;
-  gboolean has_trash; /* The last sweep has found unexpired rows, which may count as 0 bytes. */
-  guint trash_holds;  /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
+  /* TRUE if the last sweep found unexpired rows in the trash. The size of the trash does not show
+   * this, because such rows may count as 0 bytes. */
+  gboolean has_trash;
+  guint trash_holds; /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
 
   /* Bytes used by historical versions at the last count, counting one copy of each.
    * `snapshots_bytes` covers the versions that a named snapshot needs, and `history_bytes` covers
@@ -53,7 +55,7 @@ typedef struct QfsHistoryJobs {
   guint64 snapshots_bytes, history_bytes;
 } QfsHistoryJobs;
 
-/* Stands for the large values whose chunks a sweep only has to count. */
+/* The value of QfsSweepState.searched_seq while the chunks of kept versions are being counted. */
 #define QFS_SWEEP_COUNTS G_MAXUINT64
 typedef struct QfsSweep QfsSweep;
 typedef struct QfsObjectSweep QfsObjectSweep;
@@ -61,14 +63,17 @@ typedef struct QfsObjectSweep QfsObjectSweep;
 /* The state in c->sweep. Code in other folders only reads it. */
 typedef struct QfsSweepState {
   QfsSweep *run;
-  /* The times at which the last sweep began, and at which the next became worth its cost, or 0. */
+  /* The time at which the last sweep began, and the time at which enough had changed to justify the
+   * next one. due_us is 0 until then. */
   gint64 began_us, due_us;
   QfsHistoryAmount kept; /* What the last sweep has kept. */
-  /* When the trash expires up to this sequence number, a sweep is worth its cost. */
+  /* Once the trash entries up to this sequence number have expired, there is enough garbage to
+   * justify a sweep. */
   guint64 worthwhile_expiry;
   /* A request for disk space waits for the large values that were queued up to this sequence number. */
   guint64 awaited_seq;
-  /* The last sweep has left small rows, some of which can go once the shortage is less than this. */
+  /* The shortage of free pages that made the last sweep postpone deleting small rows, or
+   * QFS_PAGES_ENOUGH. Another sweep is due once the shortage is less severe. */
   QfsPageShortage stopped_by;
   /* A request waits for the disk space that the collection of historical versions will free. */
   gboolean is_urgent;
@@ -77,7 +82,8 @@ typedef struct QfsSweepState {
   gint64 at_us;
   /* After a failure, historical versions are not collected again before this time. */
   gint64 failed_until_us;
-  /* Sequence number of the last write of ranges. The next sweep must see them, so it waits for it. */
+  /* Sequence number of the last write of ranges, the records that summarize many discarded trash
+   * entries (cluster/trash_losses.h). The next sweep must see them, so it waits for that write. */
   guint64 ranges_seq;
   QfsObjectSweep *of_objects;
   /* The QfsSweepCandidate.seq of the first value of the latest `of_objects`, or QFS_SWEEP_COUNTS. */
