@@ -53,7 +53,8 @@ void qfs_path_cache_note_link(QfsCoordinator *c, const char *file, const char *l
 }
 
 char *qfs_key_path(const QfsCoordinator *c, const char *key) {
-  /* Messages name the record of a snapshot only if it is corrupt. */
+  /* A message mentions a snapshot's record only if that record is corrupt, so use the name under
+   * which a damaged snapshot appears. */
   if (qfs_snapshot_key_position(key) != 0) {
     g_autofree char *name = qfs_snapshot_damaged_name(qfs_snapshot_key_position(key));
     return g_strconcat(".quorumfs/snapshots/", name, NULL);
