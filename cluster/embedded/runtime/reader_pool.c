@@ -109,7 +109,9 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   } else {
     usable = qfs_read_run(read, reader);
   }
-  /* The coordinator learns of a failed checkpoint only from the node's next reply. */
+  /* After the writer has had an I/O error, as in a failed checkpoint, a bad page does not prove
+   * corruption (file_watch.h). The coordinator may not know of that error yet, so do not report
+   * corruption to it. */
   read->corrupt &= !qfs_file_watch_has_failed(pool->watch);
   /* Check the file after the read. If it is unchanged now, the data that was read is valid. */
   const char *file_problem = pool->watch == NULL ? NULL

@@ -78,8 +78,9 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
                              GError **error);
 /* Writes the store.conf in `dir` and records `dir` as the store's location. The file is durable
  * when this returns TRUE. An unchanged file is not rewritten. If the file was damaged or belonged
- * to another store, that is logged. On a full disk, a new location alone is left to a later call,
- * because the store must start there even if its device number has changed at a reboot. */
+ * to another store, that is logged. If the disk is full and only the store's location has changed,
+ * the call succeeds without writing, because the store must still start after a reboot has changed
+ * its device number. */
 gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error);
 
 /* Returns the node directories that a damaged store.conf in `dir` appears to name, as a newly

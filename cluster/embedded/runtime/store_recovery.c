@@ -34,8 +34,9 @@ static gboolean read_own_copy(const char *dir, const char *node_dir, QfsStoreCon
   return FALSE;
 }
 
-/* Returns TRUE if `conf` was written for another directory, while the nodes inside `dir` belong to
- * another store that is at home in `dir`. */
+/* Returns TRUE if `conf` seems to have been copied into `dir` from another store: it was written
+ * for a different directory, and the nodes inside `dir` belong to a different store, whose
+ * configuration was written for `dir`. */
 static gboolean is_of_other_store(const char *dir, const QfsStoreConf *conf) {
   gboolean is_other_at_home = FALSE, has_own_node = FALSE;
   for (guint i = 1; conf->is_moved && i <= QFS_NODES_MAX; i++) {
@@ -137,8 +138,9 @@ static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy)
   }
 }
 
-/* Takes the intact copies to which a damaged store.conf leads. A damaged path could lead to the
- * node of another store, so a copy counts only if it was written for `dir`. */
+/* Looks for intact copies of store.conf in the node directories that the damaged file appears to
+ * name. A damaged path could lead to a node of another store, so a copy counts only if it was
+ * written for `dir`. */
 static void follow_damaged_conf(Places *places, const char *dir) {
   g_auto(GStrv) guesses = qfs_store_conf_guess_node_dirs(dir);
   for (char **guess = guesses; *guess != NULL; guess++) {

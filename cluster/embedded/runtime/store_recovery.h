@@ -46,5 +46,6 @@ char *qfs_store_foreign_advice(const char *dir, const char *node_dir);
 char *qfs_default_node_dir(const char *dir, guint node);
 /* Tests whether node_dir contains a replica.db. */
 QfsPresence qfs_find_replica(const char *node_dir);
-/* The same, for a caller that destroys nothing if an error hides the replica. */
+/* Like qfs_find_replica, but returns FALSE if an error makes it impossible to tell. A caller must
+ * therefore not delete or overwrite anything because of a FALSE result. */
 gboolean qfs_holds_replica(const char *node_dir);
