@@ -5,7 +5,8 @@
 
 #include "cluster/embedded/core/types.h"
 
-/* Notes which jobs are not due. Must be called at the start and at every timer event. */
+/* Restarts the stall timer of each job that is not due, so that only time with pending work counts
+ * as a stall. Must be called at the start and at every timer event. */
 void qfs_jobs_tick(QfsCoordinator *c);
 /* Fills in stalled_job and is_stall_expected. */
 void qfs_stalled_jobs_status(const QfsCoordinator *c, QfsEngineStatus *out);
