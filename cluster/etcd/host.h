@@ -22,8 +22,9 @@ typedef struct EtcdHost EtcdHost;
  * ETCD_FORMAT_KEY with which the store was opened. `env`, `config` and `format` are borrowed. */
 EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char *format,
                         QfsForeignFunc listener, QfsChangeFunc watcher, gpointer user_data);
-/* Returns TRUE once the host has joined the store, has its time, and has checked who owns the bucket. A host that
- * has found etcd too full to join is ready too, but can only read. */
+/* Returns TRUE once the host has joined the store, has its time, and has checked who owns the
+ * bucket. That check is not awaited if the bucket does not answer. A host that has found etcd too
+ * full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
 /* Returns the name of a host whose silence keeps this one from learning the store's time, which the
  * caller frees. Returns NULL if there is none, or if this host has lost contact with etcd. The wait
@@ -50,15 +51,14 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request);
  * so that its chunks are garbage collected. */
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters, and the fields of garbage
- * collection and of the scrub. In status->multihost, which must be allocated, it sets hosts,
- * revision, lease_left_ms, lost_locks, last_fault, lacks_bucket, found_corruption, is_lost,
- * is_outdated, ownership, is_nearly_full, conflicts, sessions, blobs_collected and compactions. */
+ * collection, of the scrub and of the trash. status->multihost must be allocated. The fields that
+ * describe etcd's members and the requests to them are left to network_status. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 /* Returns the settings that are in effect (session/settings.h). */
 QfsSettings etcd_host_settings(const EtcdHost *host);
 
-/* Any thread may call the following six functions. They implement the operations of the same
- * name in QfsEngineOps. */
+/* Any thread may call the following five functions. They implement the operations of the same name
+ * in QfsEngineOps. */
 void etcd_host_pin(EtcdHost *host, QfsObjectId object);
 void etcd_host_unpin(EtcdHost *host, QfsObjectId object);
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us);

@@ -27,6 +27,6 @@ void login_forget(Login *login);
 LoginCall *login_call(Login *login, const GrpcRequest *request);
 void login_cancel(LoginCall *call);
 
-/* Returns the newly allocated content of the file `path` without its final newline. Error
+/* Returns the newly allocated content of the file `path` without trailing line breaks. Error
  * messages name the mount option `option`, and never include the secret. */
 char *login_read_secret(const char *option, const char *path, GError **error);

@@ -37,9 +37,9 @@ Member *members_choose(Members *members);
 guint members_count(const Members *members, MemberState state);
 /* Returns a newly allocated line of text that lists the error of each failing member. */
 char *members_explain(const Members *members);
-/* Implements EtcdEnv.usage (env.h). Returns the database size that the chosen member last reported,
- * and the lower of the reported and the configured quota. Returns zeros if no member is chosen or
- * the store is lost. */
+/* Implements EtcdEnv.usage (env.h). Returns the database size, the quota and the NOSPACE alarm as
+ * the chosen member last reported them. Returns zeros if no member is chosen or the store is
+ * lost. */
 EtcdUsage members_usage(Members *members, gint64 age_max_us);
 /* Fills in the member list, the database sizes, `failovers` and `warning` in the status. Clears
  * `quorum` if the cluster is unavailable or the store is lost. */

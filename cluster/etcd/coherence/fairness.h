@@ -32,8 +32,9 @@ typedef struct {
 /* Notes which turns have come first, and deletes those of this host that no write wants. */
 void etcd_turns_step(const EtcdTurns *turns);
 
-/* Returns TRUE if no other host is ahead of this one in a queue for the keys that `decision` writes.
- * Otherwise ends the turn of that host if it is overdue. */
+/* Returns TRUE if no other host is ahead of this one in a queue for the keys that `decision`
+ * writes. Otherwise ends that host's turn if it is overdue. Once the write has requested `turn`,
+ * only the queue of that turn counts. */
 gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const QfsTxn *decision);
 /* Extends `txn`, the commit of a `decision` whose earlier attempts have conflicted. If the
  * transaction succeeds, it removes this host from the queue of writers. If it fails, it adds this

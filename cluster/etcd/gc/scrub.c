@@ -26,7 +26,7 @@ typedef struct {
   void (*take)(Check *check, const EtcdReply *reply);
 } Step;
 
-/* The check of one entry or of one file. */
+/* The check of one directory entry, file or trash entry. */
 struct Check {
   EtcdScrub *scrub;
   const Step *step;
@@ -34,7 +34,7 @@ struct Check {
   gboolean bucket_fails; /* The last attempt to read a blob from the object store has failed. */
 
   char *key;       /* The key of the record, or NULL if it is unknown. */
-  gint64 revision; /* In the first pass, the mod_revision of the entry. */
+  gint64 revision; /* The mod_revision of the record. */
   guint64 number;  /* In the second pass, the number of the file. */
   guint64 until;   /* In the third pass, the UNTIL of the trash entry. */
   QfsRecord *record;
@@ -45,8 +45,10 @@ struct Check {
   guint64 next_region;
   guint first, end; /* The chunks [first, end) of the region are being read from one blob. */
   const char *blob_fault;
-  guint64 stored;       /* Number of bytes in the chunks that were visited. */
-  gboolean has_changed; /* The value was written or deleted during the check. */
+  guint64 stored; /* Number of bytes in the chunks that were visited. */
+  /* `stored` is unreliable, because the value has changed during the check or a region is
+   * corrupt. */
+  gboolean has_changed;
 
   /* The state of the walk to the root, which finds the path. */
   GString *path;

@@ -33,7 +33,7 @@ typedef struct {
   gint64 begun_revision;    /* A revision that etcd had before the scrub began. */
   GPtrArray *checks;        /* The checks in progress, one for each key of the scan. */
   GHashTable *links;        /* Maps the number of each file with hard links to the links found. */
-  guint64 entries, files;   /* Number of keys that each pass has visited. */
+  guint64 entries, files;   /* Number of keys that the first two passes have visited. */
   EtcdFindings found, last; /* The findings of the current and of the last complete scrub. */
   guint64 runs;
   gint64 ended_ms;

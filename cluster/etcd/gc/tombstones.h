@@ -47,13 +47,14 @@ typedef struct {
   gboolean has_removed, has_failed;
 } EtcdTombstones;
 
-/* Starts a pass that removes the tombstones created before the wall-clock time `before_ns`, and
- * also those that were written at or before `revision_max`. The latter count as purged early,
- * unless `before_ns` is 0. The pass removes none once `guard` fails. */
+/* Starts a pass that removes the tombstones whose ctime is before `before_ns`, and also those that
+ * were written at or before `revision_max`. The latter count as purged early, unless `before_ns` is
+ * 0. The pass removes none once `guard` fails. */
 void etcd_tombstones_begin(EtcdTombstones *tombstones, EtcdGuard guard, gint64 before_ns,
                            gint64 revision_max);
-/* Advances the current pass over the tombstones. Returns TRUE if no pass is in progress, or if
- * etcd is too full to grant a session. */
+/* Advances the current pass over the tombstones. Returns TRUE if no pass is in progress. While the
+ * session cannot write, the pass pauses, and the result is TRUE only if the reason is a full
+ * etcd. */
 gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits);
 /* Abandons the current pass and frees its memory. */
 void etcd_tombstones_clear(EtcdTombstones *tombstones);

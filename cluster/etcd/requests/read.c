@@ -66,7 +66,7 @@ const EtcdCallKind etcd_call_read = {sizeof(Read), step_read, clear};
 
 /* ---- SEEK requests ---- */
 
-/* Advances request->offset through the loaded regions of the chunk map. Returns TRUE if it has
+/* Advances request->read.offset through the loaded regions of the chunk map. Returns TRUE if it has
  * found the requested hole or data. */
 static gboolean seek_in_chunks(const EtcdDownload *download, QfsRequest *request,
                                gboolean to_hole) {

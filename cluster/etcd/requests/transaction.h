@@ -47,9 +47,9 @@ typedef struct {
   } probe;
 } EtcdMirrorTxn;
 
-/* Decides what call->request writes, by running its rule from cluster/rules. The transaction
- * must be zeroed before its first use. Returns FALSE if data must first be fetched from etcd, in
- * which case the caller tries again at its next step. */
+/* Decides what call->request writes, by running its rule from cluster/rules. The transaction must
+ * be zeroed before its first use. Returns FALSE if data or a file number must first be fetched from
+ * etcd, in which case the caller tries again at its next step. */
 gboolean etcd_mirror_txn_run(EtcdMirrorTxn *transaction, EtcdCall *call);
 /* Records that the decided writes were committed at `revision`, which the mirror has reached. */
 void etcd_mirror_txn_note_commit(EtcdMirrorTxn *transaction, gint64 revision);
@@ -60,6 +60,7 @@ void etcd_mirror_txn_clear(EtcdMirrorTxn *transaction);
  * chunk map are added separately by etcd_upload_add_to. */
 void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn);
 /* Returns a new array of the trash entries (QfsRecord) for the files that `decision` deletes at
- * `now_ns`, and for the value that it replaces if `keeps_value` is set. Also marks the tombstones of
- * those files, so it must precede etcd_add_writes. */
+ * `now_ns`, and for the value that it replaces if `keeps_value` is set. If there are any, it also
+ * sets the ctime of the written records, except directories, to `now_ns`, so it must precede
+ * etcd_add_writes. */
 GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint64 now_ns);

@@ -176,8 +176,8 @@ static gboolean is_cancelled(const Runtime *runtime) {
   return config->is_cancelled != NULL && config->is_cancelled(config->cancel_data);
 }
 
-/* Runs the host until it has joined or has timed out. The wait for a silent host does not count,
- * because it lasts as long as that host's lease. */
+/* Runs the host until it has joined, has timed out or is cancelled. The wait for a silent host does
+ * not count, because it lasts as long as that host's lease. */
 static void await_joining(Runtime *runtime) {
   const gint64 timeout_us = 2 * etcd_open_timeout_us(&runtime->engine.config);
   gint64 deadline_us = qfs_boottime_us() + timeout_us;

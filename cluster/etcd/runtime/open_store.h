@@ -28,7 +28,7 @@ typedef struct {
 } EtcdOpened;
 
 /* Sets the error that refuses a writable mount of a restored etcd. `evidence` completes the
- * sentence "this etcd is a copy, because". Returns FALSE. */
+ * sentence "this etcd seems to be a restored copy, because". Returns FALSE. */
 gboolean etcd_refuse_copy(GError **error, const char *evidence);
 
 /* Opens, creates or takes over the store, and fills in *out. Returns FALSE with a one-line error

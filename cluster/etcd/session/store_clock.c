@@ -127,23 +127,24 @@ gint64 etcd_store_clock_skew_ms(const EtcdStoreClock *clock, guint64 session) {
 
 /* What the mirror shows of the other sessions. A source is a writable session that has the time. */
 typedef struct {
-  guint64 older;           /* The oldest writable session if it is older than this one, or 0. */
-  Sample source;           /* The sample of the oldest source, if any. */
-  gint64 source_age;       /* The revision at which that session began. */
-  gboolean follows_source; /* That session is older than this one, or this one is read-only. */
-  Sample neighbour;        /* The sample of a source that has this host's monotonic clock. */
-  Sample answer;           /* The first sample of a source that answers this session's question. */
-  gint64 last_question;    /* The revision of the newest sample of a session that has the time. */
-  gint64 last_newcomer;    /* The same for the sessions that lack it. */
+  guint64 older;     /* The oldest writable session if it is older than this one, or 0. */
+  Sample source;     /* The sample of the oldest source, if any. */
+  gint64 source_age; /* The revision at which that session began. */
+  /* There is a source, and it is older than this session or this session is read-only. */
+  gboolean follows_source;
+  Sample neighbour;     /* The sample of a source that has this host's monotonic clock. */
+  Sample answer;        /* The first sample of a source that answers this session's question. */
+  gint64 last_question; /* The revision of the newest sample of a session that has the time. */
+  gint64 last_newcomer; /* The same for the sessions that lack it. */
 } Others;
 
 static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
   return sample->is_set && clock->asked_revision != 0 && sample->revision >= clock->asked_revision;
 }
 
-/* Returns TRUE if the session is writable. Its sample says so, unless it has none or runs version
- * 0.8. The clock ID in its reservation then decides, because read-only mounts take the highest IDs
- * (session.h). */
+/* Returns TRUE if the session is writable. A sample records whether its writer is read-only. If the
+ * session has no sample, or one of version 0.8, the clock ID in the session's reservation decides,
+ * because read-only mounts take the highest IDs (session.h). */
 static gboolean is_writable(const EtcdSlot *reservation, const Sample *sample) {
   if (sample->written != 0 && !sample->is_legacy)
     return !sample->is_read_only;

@@ -69,7 +69,7 @@ void etcd_store_clock_step(EtcdStoreClock *clock);
 
 /* Returns the store's time in nanoseconds since 1970. */
 gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock);
-/* Returns TRUE if the host has a session, and the time of that session. */
+/* Returns TRUE if the host has a session, and that session has learned the store's time. */
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
 /* Returns FALSE while a new session is finding out the time. If etcd is too full for that, the host
  * may read with an estimate, and the result is TRUE. */
