@@ -75,8 +75,8 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Reports a loss again after each new eviction, because the operator may have dismissed the earlier
- * report. */
+/* Reports a loss if `damaged` is not empty, and again after each new eviction, because the operator
+ * may have dismissed the earlier report. */
 void qfs_report_loss(QfsCoordinator *c, QfsNodeSet damaged) {
   const QfsNodeSet nodes = qfs_evicted(c);
   if (c->config.lost != NULL && (damaged | (nodes & ~c->losses_reported)) != 0)
@@ -263,9 +263,9 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   return QFS_OK;
 }
 
-/* Returns TRUE once the evicted node is closed and the cluster view records the eviction, or if
- * the node is closed and there is no quorum to store a new view. A node whose disk hangs cannot
- * close until the disk responds, so such a node need not be closed. */
+/* Returns TRUE once the evicted node is closed, no recovery or check of the view is pending, and
+ * the view records the eviction or there is no quorum to store a new view. A node that is marked as
+ * slow need not be closed, because it cannot close while its disk hangs. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((peer->process != 0 && !peer->is_slow) || c->recheck.view || c->work->recovery.is_running)
     return FALSE;

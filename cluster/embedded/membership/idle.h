@@ -8,8 +8,9 @@
 /* Returns TRUE if all writes are durable and the in-sync nodes have stored the idle marker,
  * which records that fact. */
 gboolean qfs_is_idle(const QfsCoordinator *c);
-/* Returns TRUE if the nodes may record that the store is idle. This is not allowed if one more
- * full disk would leave no majority that can record the end of the idle state. */
+/* Returns TRUE if the nodes may record that the store is idle. This is not allowed while an
+ * undecided key awaits a removed node, or if a disk is full and one more full disk would leave no
+ * majority that can record the end of the idle state. */
 gboolean qfs_may_become_idle(const QfsCoordinator *c);
 /* Notifies the nodes that the store is no longer idle, because operation c->last_seq has
  * started. With `durable`, the nodes must record that on stable storage. */
@@ -27,8 +28,9 @@ gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply);
 /* Forgets that a lost node has confirmed the end of the idle state, because the node may return
  * without that record. */
 void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer);
-/* If all writes are durable, enters the idle state and returns TRUE. The sync round that is
- * starting must then send c->idle->idle_seq to the nodes, so that they record the idle state. */
+/* Enters the idle state and returns TRUE if all writes are durable, qfs_may_become_idle holds, and
+ * the view records no partial start. The sync round that is starting must then send
+ * c->idle->idle_seq to the nodes, so that they record the idle state. */
 gboolean qfs_idle_begin(QfsCoordinator *c);
 /* Merges the idle marker (the record that all writes were durable) from the metadata of a newly
  * opened node into the coordinator's state. */

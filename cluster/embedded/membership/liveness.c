@@ -281,8 +281,9 @@ gboolean qfs_peer_is_opening(const QfsCoordinator *c, const QfsPeer *peer) {
 
 /* ---- Nodes that are reachable, even if slow ---- */
 
-/* Returns TRUE if the node has responded recently, or has had no reply outstanding for
- * `answer_timeout_us`. */
+/* Returns TRUE if the node has responded recently, or if it is open, is not suspected of being
+ * slow, and has had no reply outstanding for `answer_timeout_us`. A node that is closed or was
+ * suspected for its silence is never present. */
 static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 answer_timeout_us,
                            gint64 now_us) {
   if (peer->state == PEER_CLOSED || (peer->state == PEER_SUSPECT && !peer->is_slow))
@@ -310,8 +311,8 @@ typedef struct {
   QfsNodeSet waiting;
 } Presence;
 
-/* Returns TRUE if all `present` nodes have opened their replicas, and the store cannot resume with
- * them alone. Waiting for their disks would not help then. */
+/* Returns TRUE if all `present` nodes have opened their replicas, no recovery is running, and the
+ * store cannot resume with these nodes alone. Waiting for their disks would not help then. */
 static gboolean needs_missing_nodes(const QfsCoordinator *c, QfsNodeSet present) {
   return (present & ~qfs_peers_alive(c)) == 0 && !c->work->recovery.is_running &&
          !c->listeners->can_recover_with(c, present);

@@ -32,14 +32,15 @@ gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes);
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent);
 /* Returns TRUE if nodes are missing and the remaining nodes are not a majority. */
 gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing);
-/* Returns TRUE if there is no quorum, but there would be one with the reachable nodes that were
+/* Returns TRUE if the reachable nodes can write every key only with the help of nodes that were
  * removed from the in-sync set for slow disks. Requests that need a quorum then wait instead of
- * failing. */
+ * failing. Returns FALSE before the store has started and while it is closing. */
 gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c);
 /* Returns the nodes that are rewriting a corrupt database or catching up afterwards. */
 QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c);
-/* Returns TRUE if requests that cannot proceed now should wait, because a recovery, a membership
- * change or a salvage is in progress, or slow nodes are expected to restore the quorum. */
+/* Returns TRUE if requests that cannot proceed now should wait, because slow nodes are expected to
+ * restore the quorum, or because a recovery, a view change or a salvage is in progress and a
+ * majority still responds. Returns FALSE before the store has started and while it is closing. */
 gboolean qfs_quorum_is_pending(const QfsCoordinator *c);
 /* If a quorum is expected soon (qfs_quorum_is_pending), queues the callback `again` and returns
  * TRUE. The callback is called once, when the wait ends or after a short interval. */

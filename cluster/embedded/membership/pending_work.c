@@ -139,8 +139,9 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
   return TRUE;
 }
 
-/* Returns TRUE if the in-sync nodes should take over the keys of unavailable nodes, because
- * those nodes were evicted or further failures could leave a key without a replica. */
+/* Returns TRUE if the in-sync nodes should take over the keys of unavailable nodes. They should if
+ * such nodes were evicted, or if K is at least 2 and a minority of the nodes could hold all
+ * replicas of a key, so that further failures could leave the key without a replica. */
 static gboolean takes_over(const QfsCoordinator *c) {
   guint minority = (qfs_view_nodes(c) - 1) / 2;
   gboolean few = qfs_replicas(c) > 1 && qfs_replicas(c) - 1 < minority;

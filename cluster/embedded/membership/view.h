@@ -62,9 +62,10 @@ QfsNodeSet qfs_view_set_replica_set(const QfsViewSet *set, guint64 hash);
 gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet seen);
 /* Returns the nodes that are in `state`. */
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
-/* Returns the nodes that answer messages, whether in sync or not. */
+/* Returns the nodes that have answered HELLO and have not been suspected or closed since, whether
+ * in sync or not. */
 QfsNodeSet qfs_peers_alive(const QfsCoordinator *c);
-/* Returns the nodes that answer messages and do not need a rebuild. */
+/* Returns the nodes of qfs_peers_alive that do not need a rebuild. */
 QfsNodeSet qfs_peers_intact(const QfsCoordinator *c);
 /* Returns the nodes that were evicted and are not in sync again yet. */
 QfsNodeSet qfs_evicted(const QfsCoordinator *c);
@@ -144,7 +145,9 @@ typedef struct QfsProposal {
 
 /* The state in c->past_sets. Code in other folders only reads it. */
 typedef struct QfsPastSets {
-  gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
+  /* TRUE if `sets` lists every in-sync set since the in-sync set last equalled the base set, or
+   * since the last degraded start. */
+  gboolean is_known;
   /* The rows that recovery copied to the nodes of sets[0] have sequence numbers above this
    * value. */
   guint64 found_after;
