@@ -243,7 +243,8 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
 }
 
 /* Returns TRUE if one of `rows` may have replaced a version that the recovery has not found. That
- * is impossible if the row has been superseded, or if a regular replica of the key is in sync. */
+ * is impossible if none of them is newer than the version found so far, or if a regular replica of
+ * the key is a member of the recovery. */
 static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows) {
   const QfsRecovery *r = c->recovery;
   const char *key = ((const QfsNonMemberRow *)rows->pdata[0])->record->key;
@@ -572,10 +573,10 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     qfs_recovery_end(c);
 }
 
-/* Returns the nodes from which a transaction's intent (its stored decision) is removed now. An
- * abandoned transaction keeps its intent on out-of-sync nodes until a catch-up has undone its
- * rows there (catchup.c). Without the intent, the next recovery would mistake those rows for
- * ordinary writes, or could revive only a part of the transaction. */
+/* Returns the nodes from which a transaction's intent is removed now. Out-of-sync nodes keep it
+ * until they have caught up if the members are few (are_members_few), or if the transaction is
+ * abandoned. Without the intent, the next recovery would mistake the rows of an abandoned
+ * transaction for ordinary writes, or could revive only a part of it. */
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);

@@ -284,8 +284,9 @@ static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *
          record->seq > u->from;
 }
 
-/* Returns TRUE if an in-sync node has the key, even if that node is not responding now. Waiting
- * for that node costs nothing, because the catch-up could not finish without its replies anyway. */
+/* Returns TRUE if the key is not blocked and has an in-sync replica, even if that node is not
+ * responding now. Waiting for that node costs nothing, because the catch-up could not finish
+ * without its replies anyway. */
 static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   const guint64 hash = qfs_key_hash(key);
   return qfs_readable_nodes(c, hash) != 0 && !qfs_is_blocked(c, hash);
@@ -340,9 +341,10 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
   return qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
 }
 
-/* Returns TRUE if the catch-up cannot pass `row` before a recovery has unblocked or decided its
- * key. The catch-up cannot skip the row and leave it to that recovery, which does not scan old
- * rows: a discarded row would then stay on the node. */
+/* Returns TRUE if the catch-up must wait for a recovery, because an undecided key awaits this node,
+ * or because `row` is a discarded row of a blocked key. The catch-up cannot skip the row and leave
+ * it to that recovery, which does not scan old rows: a discarded row would then stay on the
+ * node. */
 static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
                                 const QfsRecord *row) {
   return qfs_node_set_has(c->undecided->awaited, u->node) ||
@@ -359,8 +361,9 @@ static gboolean await_missing_replica(QfsCoordinator *c, QfsCatchup *u, const ch
 }
 
 /* Called if no node can show the valid version of the current divergent row's key. A discarded row
- * may or may not be its last copy, and may be part of a transaction, so the catch-up pauses until a recovery has decided the key. Returns
- * FALSE, and does nothing, for any other row or if that has been tried. */
+ * may or may not be its last copy, and may be part of a transaction, so the catch-up pauses until a
+ * recovery has decided the key. Returns FALSE, and does nothing, if the row is not discarded, is
+ * corrupt, belongs to the history or a marker, or has already been put to a recovery. */
 static gboolean ask_recovery(QfsCoordinator *c, QfsCatchup *u, const QfsRecord *row) {
   QfsPeer *peer = &c->peer[u->node];
   if (!is_discarded(c, u->node, row) || row->is_placeholder || row->seq <= peer->disputed_seq ||

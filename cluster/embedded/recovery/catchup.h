@@ -8,9 +8,10 @@
 /* Starts the catch-up or rebuild of a node. Does nothing if there is no trusted node to copy
  * from. */
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer);
-/* Ends and frees the node's catch-up, if it has one. */
+/* Ends the node's catch-up, if it has one, and keeps its progress in peer->interrupted. */
 void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer);
-/* Aborts all catch-ups. The next qfs_catchup_consider() starts them again. */
+/* Aborts all catch-ups and forgets their progress. The next qfs_catchup_consider() starts them
+ * again. */
 void qfs_catchup_restart_all(QfsCoordinator *c);
 /* Starts the catch-ups that are now possible, and resumes those that have paused. */
 void qfs_catchup_consider(QfsCoordinator *c);

@@ -78,7 +78,8 @@ static gboolean is_provisional(const QfsCoordinator *c) {
          (c->view.left_mark[qfs_node_set_first(c->view.in_sync) - 1] & QFS_MARK_INCOMPLETE) != 0;
 }
 
-/* Returns TRUE if too few nodes respond, apart from those that are being added (the rule on new
+/* Returns TRUE if some nodes are still being added or rebuilt, a node of the base set is missing,
+ * and the other nodes that respond or are evicted are fewer than a write quorum (the rule on new
  * nodes). */
 static gboolean awaits_filled_nodes(const QfsCoordinator *c) {
   const QfsNodeSet filled = qfs_view_data_nodes(c),

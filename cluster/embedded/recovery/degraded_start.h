@@ -10,7 +10,9 @@
  * count, and neither do members that must wait for more nodes (the rule on new nodes). */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
 /* Called when the available in-sync nodes are too few for a normal recovery. Returns TRUE if the
- * available nodes among `nodes`, in sync or not, together have every acknowledged write. */
+ * available nodes among `nodes`, in sync or not, together have every acknowledged write that
+ * evictions have not given up. Returns FALSE if a catch-up suffices, or if the last attempt had to
+ * stop because the same nodes were missing. */
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet nodes);
 /* Returns TRUE if the available nodes among `nodes` could form an in-sync set by a recovery, a
  * catch-up or a degraded start. Does not check that they are a majority. */

@@ -22,7 +22,7 @@ gboolean qfs_recovery_is_degraded(const QfsCoordinator *c);
 /* Records in the proposed cluster view which writes from earlier runs of the daemon are
  * discarded, if the recovery has reached that step. */
 void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view);
-/* Returns TRUE if some keys are unavailable because writes may be missing, and an available node
- * has not been scanned by a recovery yet. That node may have the missing writes, so the recovery
- * should run again. */
+/* Returns TRUE if the recovery should run again. That is the case if keys are blocked and an intact
+ * node has not been scanned yet, or if a node that an undecided key awaits is now intact or
+ * evicted. */
 gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c);
