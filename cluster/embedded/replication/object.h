@@ -135,7 +135,9 @@ typedef struct QfsObjects {
   /* IDs (QfsObjectId) of the large values whose chunks are being uploaded and that no record
    * refers to yet. */
   GHashTable *staged;
-  GQueue garbage;        /* Chunks that wait to be discarded, ordered by sequence number. */
+  /* The chunks that wait to be discarded and the intents that wait to be removed, in the order in
+   * which they were queued. */
+  GQueue garbage;
   gint64 discarded_us;   /* Time at which nodes were last asked to discard chunks, or 0 if never. */
   guint64 discarded_seq; /* Value of c->last_seq when any module last discarded chunk rows. */
   /* A version lists its chunk rows as ranges (spans) of write numbers. A new write may extend

@@ -100,8 +100,8 @@ gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet sil
 /* Suspends (parks) the operation. Its step function is called again after the next coordinator
  * event. */
 void qfs_op_park(QfsCoordinator *c, QfsOp *op);
-/* Suspends an operation that waits for other requests. The waiting time does not count towards
- * the operation's deadline. */
+/* Suspends an operation that waits for other requests. The waiting time does not count towards the
+ * operation's deadline while enough nodes are reachable and no write waits for disk space. */
 void qfs_op_park_behind_others(QfsCoordinator *c, QfsOp *op);
 /* Calls the step function of a waiting operation. */
 void qfs_op_resume(QfsCoordinator *c, QfsOp *op);
@@ -111,9 +111,9 @@ void qfs_ops_resume(QfsCoordinator *c); /* Resumes all operations that qfs_op_pa
 
 /* Restarts the timeout of a multi-step operation that has made progress. */
 void qfs_op_note_progress(QfsCoordinator *c, QfsOp *op);
-/* Extends deadlines by `by_us`. If `all` is set, this applies to all operations, and otherwise
- * only to operations that wait for other requests. Requests to start or stop a node always keep
- * their deadline. */
+/* Extends deadlines by `by_us`. If `all` is set, this applies to all operations, and otherwise only
+ * to operations that wait for other requests, unless a write is waiting for disk space. Requests to
+ * start or stop a node always keep their deadline. */
 void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all);
 /* Fails all operations whose deadline has passed. */
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us);

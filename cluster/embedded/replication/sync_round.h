@@ -30,7 +30,8 @@ guint64 qfs_sync_barrier_seq(QfsCoordinator *c);
 /* Starts a sync round now. If a round is already running or the state of the cluster does not
  * allow one, schedules the round for later. */
 void qfs_sync_round_start(QfsCoordinator *c);
-/* Starts the scheduled sync round if it is due. */
+/* Starts the scheduled sync round if it is due. During a trickle of small writes, it may postpone
+ * the round and have the nodes sync their logs instead. */
 void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us);
 
 /* Asks the nodes to store higher limits for timestamps and file numbers. The new limits take
