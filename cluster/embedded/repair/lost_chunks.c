@@ -29,8 +29,8 @@ static void end_check(QfsCoordinator *c, Check *check, QfsStatus status) {
   qfs_repair_end_attempt(c, repair, status);
 }
 
-/* Ends the check if a fetch of the file's record has failed, or shows that the chunk at check->index
- * need not exist. A corrupt record has a repair of its own. */
+/* Returns TRUE if the fetched record of the file still needs the chunk at check->index. Otherwise,
+ * or if the fetch has failed, ends the check. A corrupt record has a repair of its own. */
 static gboolean is_needed(QfsCoordinator *c, Check *check, QfsStatus status,
                           const QfsRecord *record) {
   if (status == QFS_OK && qfs_record_needs_all_chunks(record) &&

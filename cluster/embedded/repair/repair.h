@@ -29,7 +29,8 @@ void qfs_repair_difference(QfsCoordinator *c, const char *key);
 /* Queues a repair of a chunk row that belongs to the record of `key` but is missing from some
  * replica. */
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key);
-/* Starts queued repairs that are due, if the store can be written. */
+/* Starts queued repairs that are due, if the view is stable, the store is not closing and no
+ * tombstones are being collected. */
 void qfs_repairs_consider(QfsCoordinator *c);
 /* Called when `key` has changed. Checks again those rows of the key that had no good copy,
  * because they may no longer be needed. */
@@ -40,8 +41,8 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 /* Returns TRUE if a repair of the record of `key` is queued or running and is worth waiting for,
- * because the store can be written and the repair has not had to wait for an unreadable replica,
- * and is not held up by a request that waits for a quorum. */
+ * because versions can be sent to replicas (qfs_can_replicate) and the repair has not had to wait
+ * for an unreadable replica, and is not held up by a request that waits for a quorum. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_init(QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);

@@ -106,7 +106,8 @@ typedef struct {
   QfsNodeSet nodes; /* The in-sync set at that time, or 0 if there is no such comparison. */
   QfsScrubPlace at;
   guint64 rows, base_epoch;
-  guint64 damage; /* The number of rows that had been found corrupt or repaired. */
+  /* The count of corrupt pages and rows found plus the count of repairs, at that time. */
+  guint64 damage;
 } QfsMovePlace;
 
 typedef struct QfsScrub QfsScrub;
@@ -114,16 +115,20 @@ typedef struct QfsScrubRange QfsScrubRange;
 
 /* The state in c->scrub. */
 typedef struct QfsScrubState {
-  QfsScrub *run;                              /* The scrub in progress, or NULL. */
-  QfsScrubRange *range;                       /* The range of rows that it is comparing. */
-  QfsMovePlace move_place[QFS_NODES_MAX + 1]; /* Indexed by the number of nodes. */
+  QfsScrub *run;        /* The scrub in progress, or NULL. */
+  QfsScrubRange *range; /* The range of rows that it is comparing. */
+  /* The saved progress of comparisons before a move, indexed by the size of the in-sync set. */
+  QfsMovePlace move_place[QFS_NODES_MAX + 1];
   /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
    * also verify all data. */
   gboolean forced, forced_verify;
-  gboolean due;           /* A scheduled scrub is due. */
-  gboolean compare;       /* A comparison of the replicas is due because a node has returned. */
-  gboolean compare_again; /* The node has returned after the current scrub began. */
-  /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
+  gboolean due; /* A scheduled scrub is due. */
+  /* A comparison of the replicas is due, because a node has returned or damage was found. */
+  gboolean compare;
+  /* A node has returned since the current scrub began, so another comparison must follow. */
+  gboolean compare_again;
+  /* Directories may be lost, because nodes were evicted or records were lost since the last
+   * complete scrub. */
   gboolean lost;
   /* A stray row may be the last intact copy of a row that only a comparison of all nodes will find,
    * because the list of damaged rows is bounded. */

@@ -33,7 +33,8 @@ void qfs_scrub_end_move_check(QfsCoordinator *c);
 /* Saves how far the comparison before a move has got, so that it can resume there when the leaving
  * node is back. */
 void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer);
-/* Forgets the saved place if the view is that of a recovery. */
+/* Forgets the saved progress of the comparisons before a move if a recovery has proposed the
+ * view. */
 void qfs_scrub_view_proposed(QfsCoordinator *c);
 /* Forgets a place that was saved for the current in-sync set, because a new move begins. */
 void qfs_scrub_forget_move_place(QfsCoordinator *c);
