@@ -15,8 +15,9 @@ void qfs_rebalance_init(QfsCoordinator *c);
 void qfs_rebalance_consider(QfsCoordinator *c);
 /* Ends the rebalance in progress, if any. Rows that were already copied stay in place. */
 void qfs_rebalance_stop(QfsCoordinator *c);
-/* Returns TRUE if the rebalance has copied and compared all rows, so that the store may switch to the
- * placement that is returned in *out_target. */
+/* Returns TRUE if the store may switch to the placement that is returned in *out_target. The copies
+ * must be durable. Unless keys have lost all their replicas, the copies must also have been
+ * compared, and no stranded row may prevent a shrink (membership/damage.h). */
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
 /* Returns the estimated progress of the rebalance in percent, from 0 to 99. */
 guint qfs_rebalance_progress(const QfsCoordinator *c);
