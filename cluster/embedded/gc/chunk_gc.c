@@ -164,7 +164,8 @@ void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
       g_ptr_array_add(records, qfs_record_ref(message->records->pdata[i]));
 }
 
-/* Returns the lowest write number of the chunks in flight that are not staged, or G_MAXUINT64. */
+/* Returns the lowest write number of the chunks in flight, or G_MAXUINT64 if there is none. Staged
+ * chunks, whose write number is 0, do not count. */
 static guint64 first_open_write(const QfsCoordinator *c) {
   guint64 first = G_MAXUINT64;
   for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
@@ -207,8 +208,8 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
   return history_owns && current_lacks;
 }
 
-/* Returns TRUE if the row is a leftover copy on a node that is not its replica. No row counts as a
- * leftover while repairs are queued, because it may be the last good copy. */
+/* Returns TRUE if the row is a durable leftover copy on a node that is not its replica. No row
+ * counts as a leftover while repairs are queued, because it may be the last good copy. */
 static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, const QfsChunk *row) {
   return !qfs_node_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
          row->seq <= c->durable_mark && c->damage->queue.length == 0;

@@ -15,7 +15,8 @@ void qfs_chunk_gc_force(QfsCoordinator *c);
 void qfs_chunk_gc_consider(QfsCoordinator *c);
 /* Ends any run of the chunk collector, and forgets its progress. */
 void qfs_chunk_gc_stop(QfsCoordinator *c);
-/* Returns TRUE if the chunk collector is running or could start immediately. */
+/* Returns TRUE if a run has begun or was requested, and qfs_tombstone_gc_may_run holds. The run may
+ * still have to wait for a sync round, for the tombstone collector or for its retry delay. */
 gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c);
 /* Returns TRUE if a run has begun or its time has come, even if something prevents it. */
 gboolean qfs_chunk_gc_is_pending(const QfsCoordinator *c);

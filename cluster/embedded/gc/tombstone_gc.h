@@ -19,8 +19,9 @@ gboolean qfs_tombstone_gc_is_pending(const QfsCoordinator *c);
 void qfs_gc_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Returns TRUE if a collection is running, or is about to start or resume. */
 gboolean qfs_tombstone_gc_is_active(const QfsCoordinator *c);
-/* Returns TRUE if tombstones may be collected, because every node is in sync or evicted and no
- * data is being moved. */
+/* Returns TRUE if tombstones may be collected: the store accepts writes and is not closing, every
+ * node is in sync or evicted and closed, no view change or move of data is pending, and no record
+ * awaits a repair. */
 gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c);
 /* Returns a newly allocated description of what the collection of tombstones waits for, or NULL
  * if it only waits for its scheduled time. */
