@@ -38,8 +38,8 @@ void qfs_discarded_store(QfsCoordinator *c);
  * `taken` has been sent, so that one sync round serves both. If a crash loses that record, the store
  * was not idle (qfs_discarded_note_start). */
 void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken);
-/* Returns the wall-clock time of the first discarded, due or not yet readable snapshot between the positions
- * `position` and `next`, or 0 if there is none. */
+/* Returns the wall-clock time of the first automatic snapshot between the positions `position` and
+ * `next` that is discarded, due, or stored but not yet readable. Returns 0 if there is none. */
 gint64 qfs_discarded_gap(const QfsCoordinator *c, guint64 position, guint64 next);
 /* Deletes the records of the snapshots that would have expired now that `newest` is readable. */
 void qfs_discarded_expire(QfsCoordinator *c, const QfsSnapshotEntry *newest);

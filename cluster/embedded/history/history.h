@@ -19,19 +19,21 @@ void qfs_history_consider(QfsCoordinator *c);
  * disabled, all automatic snapshots are deleted. A shorter retention takes effect with the next
  * automatic snapshot. */
 void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous);
-/* Returns TRUE if no work on snapshots or historical versions is pending, or if none can be done
- * at present. */
+/* Returns TRUE if no work on snapshots or historical versions is pending, or if none can be done at
+ * present. During a shutdown, a pending sweep (sweep.h) does not count. */
 gboolean qfs_history_is_quiet(const QfsCoordinator *c);
 /* Fills in the history fields of `out`. */
 void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out);
-/* Serves a request to list, create, delete, hold or release snapshots. */
+/* Serves a SNAPSHOTS request with any QfsSnapshotAction, such as listing, creating or deleting
+ * snapshots. */
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request);
 /* Takes the automatic snapshot that is pending, if there are a quorum and space for it. Called when
  * the shutdown begins. */
 void qfs_history_close(QfsCoordinator *c);
 
-/* Called before each change to the store. Schedules the next automatic snapshot. Before the
- * first change after mounting, also takes a snapshot immediately. */
+/* Called before each change to the store. Schedules the next automatic snapshot, and records that
+ * it is due (discarded.h). Before the first change after mounting, or after the history was deleted
+ * or enabled, also takes a snapshot immediately if that is possible. */
 void qfs_history_before_change(QfsCoordinator *c);
 /* Handles the `record_lost` event (listeners.h). `lost` is the record that will replace the
  * unrecoverable one. If the key is that of a marker for lost names, this function notes that existing

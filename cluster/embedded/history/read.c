@@ -63,8 +63,8 @@ static void list_historical(QfsCoordinator *c, QfsOp *op, const char *key, guint
   qfs_list_names(c, op, dir, slash + 1, limit, done, data);
 }
 
-/* Returns `status` if the request is still waiting and its snapshot is still readable, and an
- * error otherwise. */
+/* Returns `status` if the request is still waiting, the snapshots are loaded and the requested one
+ * is still readable, and an error otherwise. */
 static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
   if (op->request == NULL || !c->history->is_loaded)
     return QFS_NO_QUORUM;
@@ -261,8 +261,8 @@ void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request) {
 
 typedef struct {
   char *after; /* The listing continues after this name, or starts at the first name if NULL. */
-  /* The directory listing is known to be complete only up to this name. NULL if it is complete
-   * to the end of the directory. */
+  /* `entries` is known to be complete only up to this name. NULL if it is complete to the end of
+   * the directory. */
   char *cut;
   GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;

@@ -50,8 +50,8 @@ typedef struct QfsHistoryJobs {
   guint trash_holds; /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
 
   /* Bytes used by historical versions at the last count, counting one copy of each.
-   * `snapshots_bytes` covers the versions that a named snapshot needs, and `history_bytes` covers
-   * the rest. */
+   * `snapshots_bytes` covers the versions that a named snapshot needs, and `history_bytes` those
+   * that only automatic snapshots need. The trash is counted separately. */
   guint64 snapshots_bytes, history_bytes;
 } QfsHistoryJobs;
 
@@ -86,7 +86,9 @@ typedef struct QfsSweepState {
    * entries (cluster/trash_losses.h). The next sweep must see them, so it waits for that write. */
   guint64 ranges_seq;
   QfsObjectSweep *of_objects;
-  /* The QfsSweepCandidate.seq of the first value of the latest `of_objects`, or QFS_SWEEP_COUNTS. */
+  /* Describes the running or last object sweep (`of_objects`). If it searches queued large values
+   * for garbage, this is the QfsSweepCandidate.seq of the first one. Otherwise it is
+   * QFS_SWEEP_COUNTS. */
   guint64 searched_seq;
 } QfsSweepState;
 
@@ -102,8 +104,9 @@ gboolean qfs_snapshot_is_in_use(const QfsCoordinator *c, const QfsSnapshotEntry 
 void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept);
 /* Returns the store's uptime, in seconds, at `kept->taken_us`. Valid once the snapshots are loaded. */
 gint64 qfs_snapshot_uptime(const QfsCoordinator *c, const QfsSnapshotEntry *kept);
-/* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
- * delete unneeded historical versions. */
+/* Returns TRUE if snapshots may be created or deleted, and unneeded historical versions deleted.
+ * For that, the view must be stable, the store must accept writes, and its in-sync nodes must all
+ * be available and be enough for a write quorum. */
 gboolean qfs_history_may_work(const QfsCoordinator *c);
 /* Returns TRUE if the snapshot taken at sequence number `position` may be missing entries of
  * `dir`, or of any directory if that is NULL, because rows were lost. */

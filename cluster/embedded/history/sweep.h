@@ -11,10 +11,13 @@
  * one is due. */
 void qfs_sweep_consider(QfsCoordinator *c);
 void qfs_sweep_stop(QfsCoordinator *c);
-/* Returns TRUE if a sweep is running, or if enough has changed for one to start after its pause. */
+/* Returns TRUE if a sweep is running, urgent, or worth starting after its pause. It is worth
+ * starting if enough has changed or expired, if one is wanted and the last began an hour ago, or if
+ * the shortage of disk space that held up the last one has eased. */
 gboolean qfs_sweep_is_pending(const QfsCoordinator *c);
-/* Requests a sweep for unneeded historical versions because a snapshot has been deleted.
- * `is_urgent` means that a request waits for the disk space. */
+/* Requests a sweep for unneeded historical versions, for example because a snapshot has been
+ * deleted or trash entries have expired. `is_urgent` means that a request waits for the disk
+ * space. */
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
 /* Adds `bytes` to the disk usage of each snapshot taken between the sequence numbers `birth` and
  * `until`. Does nothing unless a history sweep is running. */
