@@ -113,16 +113,18 @@ static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
   return read->is_overwritten && may_be_discarded(c, record);
 }
 
-/* Returns TRUE if the read found a chunk without a row, and that row may have been discarded.
- * Replacing, removing or truncating a value leaves no newer row that would show this. */
+/* Returns TRUE if a read of the current state, not of a snapshot, found a chunk without a row, and
+ * that row may have been discarded. Replacing, removing or truncating a value leaves no newer row
+ * that would show this. */
 static gboolean may_have_missed_rows(QfsCoordinator *c, const QfsRead *read,
                                      const QfsRequest *request) {
   return request->snapshot == 0 && qfs_read_has_holes(read) &&
          may_be_discarded(c, request->read.version);
 }
 
-/* Accepts chunks without a row as holes only if the newest version still covers the same chunks.
- * Other changes of that version do not matter, so writes elsewhere cannot starve the read. */
+/* Accepts chunks without a row as holes only if the newest version has the same object ID and has
+ * not lost chunks at its end. Other changes of that version do not matter, so writes elsewhere
+ * cannot starve the read. */
 static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest,
                              gpointer data) {
   QfsOp *op = data;
@@ -137,8 +139,8 @@ static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *new
   qfs_op_unref(c, op);
 }
 
-/* Fails a read of a dense value for which no available replica has some chunk. The chunk was
- * discarded if the version has been replaced, and is lost otherwise. */
+/* Fails a read of a value without holes for which no available replica has some chunk. The chunk
+ * was discarded if the version has been replaced, and is lost otherwise. */
 static void loss_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
   QfsOp *op = data;
   if (op->request != NULL && status == QFS_OK)
