@@ -10,12 +10,11 @@
 #include "cluster/embedded/cache/new_directories.h"
 
 #define BITS (1u << 20)
-/* When more bits than this are set, the Bloom filter is cleared, and the directories created so
- * far no longer count as new. */
+/* When more bits than this are set, the next allocation of a file number clears the Bloom filter,
+ * and the directories created so far no longer count as new. */
 #define SET_MAX (BITS / 8)
 
-/* Returns the key's bit in the Bloom filter. The high half of the hash is used because the low
- * bits already select the key's change counter. */
+/* Returns the key's bit in the Bloom filter. */
 static guint bit_of(guint64 hash) {
   return (guint)(hash >> 32) % BITS;
 }

@@ -7,8 +7,8 @@
 
 typedef struct QfsNewDirectories {
   guint64 first, last; /* Range of consecutive file numbers that this coordinator has allocated. */
-  /* Bloom filter of the keys that have changed since `first` was allocated, or NULL if no file
-   * number has been allocated yet. */
+  /* Bloom filter of the keys that have changed since `first` was allocated, and of their
+   * directories. It is NULL if no file number has been allocated yet. */
   guint8 *changed;
   guint n_set;
 } QfsNewDirectories;

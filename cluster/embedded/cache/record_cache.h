@@ -23,7 +23,9 @@ const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key)
 gsize qfs_record_cache_cost(const QfsRecord *record);
 /* Evicts records until they fit into the memory that the cached directories leave. */
 void qfs_record_cache_trim(QfsCoordinator *c);
-/* Caches `record`, which must be the newest acknowledged version. `record` may be NULL. */
+/* Caches `record`, which must be the newest acknowledged version. Does nothing for NULL, a
+ * tombstone, a historical version, or a record that would take more than a sixteenth of the
+ * cache. */
 void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record);
 /* Removes the key's record from the cache, if it is there. */
 void qfs_record_cache_forget(QfsCoordinator *c, const char *key);
