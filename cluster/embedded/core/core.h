@@ -37,8 +37,8 @@ void qfs_log(QfsCoordinator *c, GLogLevelFlags level, const char *format, ...) G
   G_STMT_END
 /* Reports a violated invariant as QFS_CHECK does. The formatted text says which one. */
 void qfs_check_failed(const QfsCoordinator *c, const char *format, ...) G_GNUC_PRINTF(2, 3);
-/* Asks the environment to call qfs_coordinator_tick at the monotonic time `at_us`, unless an
- * earlier call has already been requested. */
+/* Asks the environment to call qfs_coordinator_tick at the monotonic time `at_us`, unless a call at
+ * or before that time has already been requested. */
 void qfs_wake_at(QfsCoordinator *c, gint64 at_us);
 /* Allocates the sequence number of the next write. The write's records and chunks carry this
  * number. */
