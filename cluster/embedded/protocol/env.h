@@ -54,8 +54,8 @@ typedef struct {
   /* For the coordinator's use: the node's incarnation when the read was issued. */
   guint64 incarnation;
   gint64 asked_us; /* For the coordinator's use: the time at which the read was issued. */
-  /* The key of a RECORD read or the directory of a LIST read, otherwise NULL. Identical reads of
-   * several nodes share the string. */
+  /* The key of a RECORD read or the directory of a LIST read. Other reads do not use it. Identical
+   * reads of several nodes share the string. */
   GRefString *key;
   char *after;    /* A LIST read returns the directory entries whose names follow this name. */
   guint limit;    /* Maximum number of entries that a LIST read returns. */
@@ -77,14 +77,16 @@ typedef struct {
    * otherwise. */
   GBytes *known;
   /* TRUE if a RECORD read confirms the answer of another node. That answer is `expected`, or NULL
-   * for no row. A node that has the same row returns `expected` without reading its own data. */
+   * for no row. A node that has the same row returns `expected` without reading its own inline
+   * data. */
   gboolean confirms;
   QfsRecord *expected;
   /* For the coordinator's use: TRUE if the last of the requested replies only confirms the others,
    * so that the read may go on without it if it is late. */
   gboolean last_is_optional;
   /* ---- Result of the read ---- */
-  /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed. */
+  /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed, has
+   * not replied in time or may no longer serve the read. */
   QfsStatus status;
   char *reason;
   gboolean is_late;  /* With QFS_NO_QUORUM, TRUE if only an optional reply is missing. */
@@ -93,7 +95,8 @@ typedef struct {
   QfsRecord *record; /* Result of a RECORD read, or NULL if the key is absent. */
   GPtrArray *list;   /* Result of a LIST or NUMBERED read, as an array of QfsRecord. */
   gboolean more;
-  /* Result of a CHUNKS read: `count` pointers, with NULL for each chunk that has no row. */
+  /* Result of a CHUNKS read: `count` pointers, with NULL for each chunk that has no row, or none
+   * beyond those in `known`. */
   QfsChunk **chunks;
   /* TRUE if a SEEK or GAP read found a matching chunk at `index`. If FALSE, all chunks before `index`
    * have been examined. */
