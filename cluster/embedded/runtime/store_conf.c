@@ -157,7 +157,8 @@ gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreCon
          parse(file, dir, out, error);
 }
 
-/* Returns TRUE if `code`, the errno of qfs_checked_file_read, means that the file's content is lost. */
+/* Returns TRUE if `code`, the errno of qfs_checked_file_read, means that the file is unreadable or
+ * does not match its checksum. */
 static gboolean is_damage(int code) {
   return code == EBADMSG || code == EIO;
 }

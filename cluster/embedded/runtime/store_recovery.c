@@ -22,7 +22,7 @@ gboolean qfs_holds_replica(const char *node_dir) {
 }
 
 /* Reads the copy of store.conf in node_dir. Returns FALSE if there is no intact copy, or if the
- * replica next to it belongs to another store than the copy does. */
+ * replica next to it is missing or belongs to another store than the copy does. */
 static gboolean read_own_copy(const char *dir, const char *node_dir, QfsStoreConf *out) {
   QfsReplicaLabel label;
   if (!qfs_holds_replica(node_dir) || !qfs_store_conf_read_copy(dir, node_dir, out))
@@ -103,8 +103,9 @@ static char *place_of(const Places *places, const char *dir, guint i) {
   return places->at[i] != NULL ? g_strdup(places->at[i]) : qfs_default_node_dir(dir, i + 1);
 }
 
-/* Returns FALSE if the directory that `copy` gives for node i+1 holds some other replica. The
- * copy of store.conf may be outdated, and another store may use the directory now. */
+/* Returns FALSE if the directory that `copy` gives for node i+1 holds a replica that cannot be
+ * identified as that node's. The copy of store.conf may be outdated, and another store may use the
+ * directory now. */
 static gboolean may_be_there(const QfsStoreConf *copy, guint i) {
   QfsReplicaLabel label;
   return !qfs_holds_replica(copy->node_dirs[i]) ||
