@@ -31,7 +31,8 @@ void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number) {
   dirs->last = number;
 }
 
-/* Consecutive numbers never share a bit, so they need no hash function. */
+/* Returns a directory's bit in the Bloom filter. Consecutive numbers never share a bit, so they
+ * need no hash function. */
 static guint bit_of_directory(guint64 number) {
   return (guint)(number % BITS);
 }

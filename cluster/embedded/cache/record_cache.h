@@ -21,7 +21,7 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key);
 const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key);
 /* Returns the number of bytes that a cached record counts towards the memory limit. */
 gsize qfs_record_cache_cost(const QfsRecord *record);
-/* Evicts records until they fit into the memory that the cached directories leave. */
+/* Evicts records until the cached records and directories together fit into the memory limit. */
 void qfs_record_cache_trim(QfsCoordinator *c);
 /* Caches `record`, which must be the newest acknowledged version. Does nothing for NULL, a
  * tombstone, a historical version, or a record that would take more than a sixteenth of the
