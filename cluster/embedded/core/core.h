@@ -67,8 +67,8 @@ struct QfsCoordinator {
   const QfsListenerTable *listeners;
   char *failure;
   gboolean closing;
-  /* Time for which the next timer event has been requested from the environment, or 0 if none
-   * has been requested. */
+  /* The time at which the environment has been asked to call qfs_coordinator_tick next, or 0 if no
+   * call has been requested. */
   gint64 wake_us;
   /* The work that qfs_view_recheck_later and qfs_writes_recheck_later have requested. */
   struct {
@@ -125,7 +125,8 @@ struct QfsCoordinator {
   /* The last file number that was issued, and the highest that may be issued. */
   guint64 next_number, number_ceiling;
   gboolean raising_ceiling;
-  /* If the nodes lacked the space to store a new ceiling, the time of the next attempt. */
+  /* The time of the next attempt to store a new ceiling, after the nodes lacked the space for
+   * it. */
   gint64 ceiling_retry_us;
 
   GQueue ops;     /* Operations in progress (QfsOp), ordered by deadline. */

@@ -38,7 +38,8 @@ typedef struct {
 
   /* ---- Other events ---- */
   QfsPeerListeners node_answered; /* A node has answered HELLO, so its metadata is known. */
-  /* A node whose replica will be kept has listed its known damage in `hello`. */
+  /* A node has listed its corrupt rows and lost files in `hello`. This is announced only if the
+   * node's replica will be kept. */
   void (*damage_listed[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer,
                                            const QfsMessage *hello);
   /* The rows of `key`, or of any key if that is NULL, may have changed without a write. */
@@ -62,8 +63,8 @@ typedef struct {
    * know about. */
   QfsListeners chunks_uncertain;
 
-  /* The last for_us microseconds do not count against request deadlines, because requests waited
-   * for slow disks or for each other and not for missing nodes. */
+  /* Request deadlines must be extended by `for_us`. During that time the requests were waiting for
+   * slow disks or for each other, and not for missing nodes. */
   void (*deadlines_held[QFS_LISTENERS_MAX])(QfsCoordinator *c, gint64 for_us,
                                             gboolean disks_are_slow);
   /* A read found a row that does not match its checksum. */
