@@ -13,7 +13,7 @@
 typedef struct {
   guint64 index;
   gboolean has_whole_row; /* The version has a row with the whole chunk. */
-  gboolean is_rewritten;  /* A write after the version has stored the whole chunk. */
+  gboolean is_rewritten;  /* A write newer than the version has stored the whole chunk. */
   gboolean is_empty;      /* The version's newest row is intact and has no bytes. */
   guint n_patches;        /* Number of the version's patches after its newest whole row. */
 } QfsChunkSummary;

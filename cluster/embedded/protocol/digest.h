@@ -40,8 +40,8 @@ gboolean qfs_chunk_same_group(const QfsChunk *a, const QfsChunk *b);
  * rows). Call this function for the rows of one chunk from newest to oldest, with *is_covered
  * initially FALSE. It sets *is_covered to TRUE when it reaches the full row. */
 gboolean qfs_chunk_is_read_by(const QfsChunk *row, const QfsRecord *version, gboolean *is_covered);
-/* Returns how many of the sorted `rows` belong to chunks whose rows are all present. If `more`
- * says that further rows follow, the rows of the last chunk are not counted. */
+/* Returns how many of the sorted `rows` belong to chunks that are listed completely. If `more` is
+ * TRUE, the last chunk may continue on the next page, so its rows are not counted. */
 guint qfs_chunks_whole_groups(GPtrArray *rows, gboolean more);
 
 /* Fills in the reply of node `number` to a DIGEST request. Returns FALSE on a storage error. */

@@ -65,12 +65,13 @@ static gboolean read_record(QfsRead *read, QfsReplica *replica, GError **error) 
   return TRUE;
 }
 
-/* Number of rows that count_later_rows lists beyond one for each chunk. */
+/* count_later_rows lists this many rows more than it expects (one for each chunk, plus known
+ * patches), so that one page is usually enough. */
 #define SPARE_ROWS 2
 
-/* Compares the replica's rows with read->known, without reading any data. Counts in n_later[i] the
- * rows of the version that follow the known whole row of chunk i. A whole row counts as more than
- * all known patches, because it replaces them. */
+/* Compares the replica's rows with read->known, without reading any data. n_later[i] counts the
+ * version's rows of chunk i that are newer than the known whole row. A patch counts as 1. A newer
+ * whole row replaces the known patches, so it counts as their number plus 1. */
 static gboolean count_later_rows(const QfsRead *read, QfsReplica *replica, guint *n_later,
                                  GError **error) {
   const QfsChunkRows *known = g_bytes_get_data(read->known, NULL);

@@ -2,8 +2,8 @@
 #include "cluster/embedded/protocol/message.h"
 #include "cluster/engine.h"
 
-/* The cost of a message without rows. Estimates of disk space use it too, so it does not depend on
- * the layout of the struct. */
+/* The size that is assumed for a message without rows. It is a constant instead of a sizeof,
+ * because estimates of disk space use it too, and must not depend on the layout of the struct. */
 #define OVERHEAD_BYTES 480
 
 const char *const qfs_message_type_names[QFS_MESSAGE_TYPES + 1] = {
