@@ -16,7 +16,7 @@
 #include "cluster/etcd/session/session.h"
 #include "cluster/kv.h"
 
-/* The turns of one host. The owner sets the first two fields, and zeroes the last. */
+/* The turns of one host. The caller sets the first two fields, and zeroes the last. */
 typedef struct {
   const EtcdSession *session;
   gint64 turn_us; /* How long this host waits for one turn of another host. */
@@ -29,12 +29,13 @@ typedef struct {
   guint64 hash;
 } EtcdTurn;
 
-/* Notes which turns have come first, and deletes those of this host that no write wants. */
+/* Starts the time limit of each turn that has reached the front of its queue. Also deletes this
+ * host's requests for turns that no write needs any more. */
 void etcd_turns_step(const EtcdTurns *turns);
 
 /* Returns TRUE if no other host is ahead of this one in a queue for the keys that `decision`
- * writes. Otherwise ends that host's turn if it is overdue. Once the write has requested `turn`,
- * only the queue of that turn counts. */
+ * writes. If a host is ahead and has exceeded its time limit, also ends its turn. Once the write
+ * has requested `turn`, only the queue of that turn is checked. */
 gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const QfsTxn *decision);
 /* Extends `txn`, the commit of a `decision` whose earlier attempts have conflicted. If the
  * transaction succeeds, it removes this host from the queue of writers. If it fails, it adds this

@@ -72,7 +72,9 @@ typedef struct {
   /* State of the early compactions that keep the trash working (space.h). */
   struct {
     guint64 lowest_bytes;
-    guint64 changes; /* A number that rises with each commit and each deleted blob. */
+    /* The head revision plus the number of deleted blobs at the last check. A different sum shows
+     * that the store has changed since. */
+    guint64 changes;
     gint64 until_us;
   } early;
 

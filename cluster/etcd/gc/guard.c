@@ -11,8 +11,9 @@ gboolean etcd_guard_equal(EtcdGuard a, EtcdGuard b) {
 }
 
 void etcd_guard_add(EtcdGuard guard, EtcdTxn *txn) {
-  /* Require only that the session's guard key exists, whatever its epoch. A full etcd may keep the
-   * host from raising the epoch, and deletions must still work then. */
+  /* Require that the session's guard key still exists, unless the host has no session because etcd
+   * is full. The key's epoch is not compared, because a full etcd may keep the host from raising
+   * the epoch, and deletions must still work then. */
   if (!guard.is_full)
     etcd_if_revision(txn, ETCD_REVISION_ABOVE, etcd_key(ETCD_GUARDS, guard.session).text, NULL, 0);
   etcd_if_revision(txn, ETCD_REVISION_BELOW, ETCD_SETTINGS, etcd_end_of(ETCD_SETTINGS).text,

@@ -30,5 +30,6 @@ typedef struct {
 EtcdGuard etcd_guard_take(const EtcdSession *session, const EtcdSettings *settings);
 /* Returns TRUE if the two guards were taken in the same session, with the same settings. */
 gboolean etcd_guard_equal(EtcdGuard a, EtcdGuard b);
-/* Adds up to two conditions to `txn`, and no write, so that it still works while etcd is full. */
+/* Makes `txn` fail if the guard's session has ended or a setting has been saved since the guard was
+ * taken. This adds up to two conditions and no write, so `txn` still works while etcd is full. */
 void etcd_guard_add(EtcdGuard guard, EtcdTxn *txn);

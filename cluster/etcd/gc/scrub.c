@@ -19,8 +19,8 @@ typedef struct {
 } Links;
 
 typedef struct Check Check;
-/* Sends the request of a step, and handles its reply. Unless `take` chooses the next step, the
- * check ends. */
+/* One step of a check. `send` sends its request, and `take` handles the reply. The check ends
+ * unless `take` chooses a next step. */
 typedef struct {
   EtcdFuture *(*send)(Check *check);
   void (*take)(Check *check, const EtcdReply *reply);
@@ -164,7 +164,8 @@ static EtcdFuture *send_entry(Check *check) {
 }
 
 static void take_entry(Check *check, const EtcdReply *reply) {
-  /* Skip an entry that has changed since the scan read it. Its writer has just checked it. */
+  /* Skip an entry that has changed since the scan read it, because the host that changed it has
+   * just checked it. */
   if (revision_of(reply, 0) != check->revision)
     return;
   g_autofree char *place = read_place(value_of(reply, 2));

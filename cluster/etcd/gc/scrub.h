@@ -37,7 +37,8 @@ typedef struct {
   EtcdFindings found, last; /* The findings of the current and of the last complete scrub. */
   guint64 runs;
   gint64 ended_ms;
-  gint64 damaged_since_ms; /* Every scrub since this time has found damaged files; or 0. */
+  /* Every scrub since this time has found damaged files. 0 if the last scrub found none. */
+  gint64 damaged_since_ms;
 } EtcdScrub;
 
 /* These functions initialize an idle scrub, which borrows `io`, and free its memory. */

@@ -6,8 +6,9 @@
 
 /* What etcd stores for a key besides its name and value, including a typical prefix. */
 #define ROW_OVERHEAD_BYTES 80
-/* Each tombstone takes one condition and one operation. This leaves room for the condition on
- * ETCD_CLOCK_FLOOR and the two of the guard, and for the writes that send_purge adds. */
+/* Maximum number of tombstones in one commit. Each takes one condition and one operation. The three
+ * spare places are for the condition on ETCD_CLOCK_FLOOR and the two conditions of the guard, and
+ * for the writes that send_purge adds. */
 #define BATCH_MAX (ETCD_COMMIT_OPS_MAX - 3)
 /* A deletion gets its ctime when it is requested, and its timestamp when it is decided. The
  * timestamp can therefore be later than the ctime, by at most about this much. */
@@ -62,7 +63,7 @@ static void count_kept(EtcdKeptTombstones *kept, const EtcdRow *row) {
   kept->mean_revision += ((double)row->revision - kept->mean_revision) / (double)kept->count;
 }
 
-/* Returns the next deletion of tombstones. Its `txn` is NULL if none is ready. */
+/* Returns the next transaction that deletes tombstones. Its `txn` is NULL if none is ready. */
 static EtcdPurge next_purge(EtcdTombstones *tombstones, const EtcdSession *session) {
   for (const EtcdRow *row;
        (row = etcd_scan_next(&tombstones->scan, session->mirror->io)) != NULL;) {
@@ -93,8 +94,9 @@ static EtcdPurge next_purge(EtcdTombstones *tombstones, const EtcdSession *sessi
 static EtcdFuture *send_purge(EtcdCommits *commits, EtcdPurge purge) {
   const EtcdMirror *mirror = commits->session->mirror;
   if (purge.timestamp > etcd_mirror_counter(mirror, ETCD_CLOCK_FLOOR)) {
-    /* Each change of the floor makes all writes in flight start again. Raise it to this host's
-     * latest timestamp, so that the rest of the pass rarely has to change it again. */
+    /* Each change of ETCD_CLOCK_FLOOR makes all writes in flight start again. Raise the floor as
+     * far as this host's latest timestamp, so that the rest of the pass rarely has to change it
+     * again. */
     const guint64 last = commits->session->clock.last;
     const guint64 floor = MAX(purge.timestamp, last < ETCD_CLOCK_FOLLOWED_MAX ? last : 0);
     etcd_if_revision(purge.txn, ETCD_REVISION_BELOW, ETCD_CLOCK_FLOOR, NULL, mirror->applied + 1);

@@ -27,8 +27,9 @@ typedef struct {
 /* A transaction that deletes tombstones, with what it must record about them. */
 typedef struct {
   EtcdTxn *txn;
-  guint64 timestamp; /* The highest automatic timestamp. */
-  gint64 early_ns;   /* The latest deletion time of a tombstone that has not expired, or 0. */
+  /* The highest timestamp of these tombstones that may have come from a clock. */
+  guint64 timestamp;
+  gint64 early_ns; /* The latest deletion time of a tombstone that has not expired, or 0. */
 } EtcdPurge;
 
 typedef struct {

@@ -2,8 +2,8 @@
  * (coherence/programs.h). */
 #include "cluster/etcd/requests/call.h"
 
-/* A host withdraws its announcement only after the program has exited, so a writer that has seen
- * the exit waits this long before it believes the announcement. */
+/* A host withdraws its announcement only after the program has exited, so an announcement may be
+ * out of date. A write waits this long for it to disappear before the write is refused. */
 #define EXIT_WAIT_US G_USEC_PER_SEC
 
 gboolean etcd_call_require_not_running(EtcdCall *call, guint64 number) {

@@ -24,7 +24,8 @@
 #define PAGE_GROWTH 8
 #define ROW_OVERHEAD 40 /* The approximate bytes of a row in a reply, besides its key and value. */
 
-/* The entries come first, because they give the sizes of the tails. */
+/* The tables in the order in which they are loaded. The entries come first, because they give the
+ * sizes of the tails (inline data stored separately). */
 enum { ENTRIES, PLACES, TAILS, TABLES };
 static const char *const tables[TABLES] = {ETCD_ENTRIES, ETCD_PLACES, ETCD_TAILS};
 
@@ -83,7 +84,7 @@ void etcd_copy_restart(EtcdMemoryCopy *copy) {
 
 /* ---- The keys ---- */
 
-/* What a file has outside its entry. */
+/* What a file stores outside its key in ETCD_ENTRIES. */
 typedef struct {
   gsize tail_bytes;
   gboolean has_chunks;

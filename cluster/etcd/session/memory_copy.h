@@ -32,11 +32,11 @@ typedef enum {
   ETCD_COPY_WHOLE,
 } EtcdCopyState;
 
-/* A zeroed struct is a copy that is off. */
+/* In a zeroed struct, the copy is turned off. */
 typedef struct {
   EtcdCopyState state;
   gboolean is_too_large;   /* The last attempt has ended because the store does not fit. */
-  guint files_with_chunks; /* The copy cannot serve the content of these files. */
+  guint files_with_chunks; /* Number of files with chunks, whose content the copy cannot serve. */
   EtcdFuture *future;      /* The read in flight, which the mirror sends and awaits. */
   /* Stands for every key that the copy lacks. Its revision is at least that of the last deletion. */
   EtcdSlot *absent;
@@ -46,7 +46,7 @@ typedef struct {
   GTree *slots;
   gsize bytes, bytes_max;
   gsize tail_bytes; /* An upper bound of the data in ETCD_TAILS that the entries refer to. */
-  gint64 start_us;  /* When the waiting ends. */
+  gint64 start_us;  /* When the next load may start. */
   guint failures;   /* The number of consecutive loads that have lost a page. */
   struct {
     gint64 revision;
@@ -57,7 +57,8 @@ typedef struct {
   } page; /* The next page of the load. */
 } EtcdMemoryCopy;
 
-/* Turns a zeroed copy on. It borrows `io`, and takes at most `bytes_max` as etcd_slot_bytes counts. */
+/* Turns a zeroed copy on. The copy borrows `io`, and uses at most `bytes_max` bytes of memory, as
+ * estimated by etcd_slot_bytes. */
 void etcd_copy_init(EtcdMemoryCopy *copy, EtcdIo *io, gsize bytes_max);
 void etcd_copy_clear(EtcdMemoryCopy *copy);
 

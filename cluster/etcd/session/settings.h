@@ -34,8 +34,8 @@ void etcd_settings_init(EtcdSettings *settings, const EtcdMirror *mirror,
                         const QfsEngineConfig *config);
 /* Updates `current` after the mirror has applied `events`, which is NULL after a reload. */
 void etcd_settings_follow(EtcdSettings *settings, const GArray *events);
-/* Adds to `txn` a write of each setting that is set in `changes` and that a store in etcd has. If
- * `unless_in` is not NULL, it skips the settings that this mirror shows as saved, and makes the
+/* Adds to `txn` a write of each setting that is set in `changes` and applies to stores in etcd. If
+ * `unless_in` is not NULL, skips the settings that this mirror shows as saved, and makes the
  * transaction fail if one of the others has been saved since. */
 void etcd_settings_put(const EtcdMirror *unless_in, EtcdTxn *txn, const QfsSettings *changes);
 /* Warns if a saved value is invalid. */

@@ -4,7 +4,8 @@
 
 /* Every session writes a sample at least this often, which corrects the drift. */
 #define PERIOD_US (G_GINT64_CONSTANT(30) * G_USEC_PER_SEC)
-/* A new session waits this long for an answer. */
+/* A new session waits this long for another host to answer its first sample, and then tries to
+ * estimate the time without an answer. */
 #define ANSWER_TIMEOUT_US (500 * 1000)
 /* A session reports the skew of its wall clock again when that has changed by this much. */
 #define SKEW_CHANGE_US (500 * 1000)
@@ -135,7 +136,7 @@ typedef struct {
   Sample neighbour;     /* The sample of a source that has this host's monotonic clock. */
   Sample answer;        /* The first sample of a source that answers this session's question. */
   gint64 last_question; /* The revision of the newest sample of a session that has the time. */
-  gint64 last_newcomer; /* The same for the sessions that lack it. */
+  gint64 last_newcomer; /* The revision of the newest sample of a session that lacks the time. */
 } Others;
 
 static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
@@ -211,8 +212,9 @@ static gint64 writer_offset_us(const Sample *sample) {
   return sample->time_us - (gint64)sample->monotonic_us;
 }
 
-/* Returns `offset_us` if it agrees with `sample`. Otherwise returns the lowest offset that does, so
- * that no key expires early. Only an answer sets an upper limit. */
+/* Returns `offset_us` if it is within the bounds that `sample` sets. Otherwise returns the lower
+ * bound, so that no key expires early. A sample sets an upper bound only if it answers this
+ * session's question. */
 static gint64 adjusted_us(const EtcdStoreClock *clock, gint64 offset_us, const Sample *sample) {
   const gint64 lead_us = offset_us - earliest_us(sample);
   const gboolean is_ahead = is_answer(clock, sample) && lead_us > sample->seen_us - clock->asked_us;
@@ -231,9 +233,9 @@ static gint64 own_offset_us(const EtcdStoreClock *clock) {
   return wall_offset_us(clock);
 }
 
-/* Finds the offset without an answer (the rule on unanswered questions), and returns the sample
- * that supports it. If there is none, returns NULL and leaves *offset_us, which holds the host's
- * own offset, unchanged. */
+/* Estimates the offset when no host has answered ("Unanswered questions" in store_clock.h), and
+ * returns the sample that supports the estimate. If there is no such sample, returns NULL and
+ * leaves *offset_us, which holds the host's own offset, unchanged. */
 static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
                               gint64 *offset_us) {
   if (others->neighbour.is_set) {
@@ -264,8 +266,8 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
   clock->offset_us = offset_us;
 }
 
-/* Finds the offset for a new session, and adds the condition of the rule on publishing the time
- * to `txn`. Returns FALSE if the session must wait. */
+/* Finds the offset for a new session. Makes `txn` fail if the session that gave the time has ended
+ * ("Publishing the time" in store_clock.h). Returns FALSE if the new session must wait. */
 static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *txn,
                           gint64 *out_offset_us) {
   const Sample *basis = NULL;

@@ -74,8 +74,8 @@ gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
 /* Returns FALSE while a new session is finding out the time. If etcd is too full for that, the host
  * may read with an estimate, and the result is TRUE. */
 gboolean etcd_store_clock_is_ready(const EtcdStoreClock *clock);
-/* Returns a session whose answer or end this host must wait for (the rule on unanswered
- * questions), or 0 if there is none. */
+/* Returns a session that must answer or end before this host can learn the time (see "Unanswered
+ * questions" above), or 0 if there is none. */
 guint64 etcd_store_clock_awaited(const EtcdStoreClock *clock);
 /* Returns by how many milliseconds the wall clock of `session` is ahead of the store's clock, or 0
  * if that session has not said. */

@@ -141,8 +141,8 @@ static EtcdPlace pack(EtcdUpload *upload, guint64 index, GBytes *data) {
   return place;
 }
 
-/* Adds the chunks with data in the range that the plan clears to the plan. Returns FALSE if there
- * are too many. */
+/* The plan may clear a range of chunks. Adds each chunk in that range that has data to the plan.
+ * Returns FALSE if there are too many such chunks. */
 static gboolean complete_plan(EtcdUpload *upload) {
   QfsLayout *plan = upload->plan;
   while (plan->clear_from < plan->clear_end) {
