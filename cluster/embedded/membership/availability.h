@@ -55,7 +55,8 @@ gboolean qfs_knows_all_keys(const QfsCoordinator *c);
 gboolean qfs_accepts_writes(const QfsCoordinator *c);
 /* The store has recovered, and no view change is in progress. */
 gboolean qfs_view_is_in_effect(const QfsCoordinator *c);
-/* A recovery or a view change is in progress, or a change of a node may be about to cause one. */
+/* A recovery or a view change is in progress, or a check of the view is pending and may start
+ * one. */
 gboolean qfs_view_may_change(const QfsCoordinator *c);
 /* Versions can be sent to replicas now, because the store has a quorum and its view is in effect.
  * Repairs and write-backs need no more than this. New versions also need qfs_accepts_writes. */

@@ -75,8 +75,8 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Reports a loss if `damaged` is not empty, and again after each new eviction, because the operator
- * may have dismissed the earlier report. */
+/* Reports a loss if `damaged` is not empty, or if a node has been evicted since the last report.
+ * Each new eviction is reported, because the operator may have dismissed the earlier report. */
 void qfs_report_loss(QfsCoordinator *c, QfsNodeSet damaged) {
   const QfsNodeSet nodes = qfs_evicted(c);
   if (c->config.lost != NULL && (damaged | (nodes & ~c->losses_reported)) != 0)
@@ -203,7 +203,8 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
     g_autofree char *files = describe_files_on(c, away & placed, placed, copies);
     return g_strdup_printf("%s stored only on node%s %s%s", files, plural, names->str, more);
   }
-  /* Until the store accepts writes again, it has not found all the acknowledged ones. */
+  /* A store that does not accept writes may not have found all acknowledged writes yet. If the
+   * absent nodes could form a write quorum, they may have the only copies. */
   if (!qfs_accepts_writes(c) && qfs_node_set_count(away) >= qfs_write_quorum(replicas)) {
     g_autofree char *writes = describe_recent_writes(c);
     return g_strdup_printf("%s, which may exist only on node%s %s%s", writes, plural, names->str,

@@ -50,8 +50,7 @@ typedef struct QfsIdleState {
   /* Highest known sequence numbers at which the store left and entered the idle state
    * (replica.h). */
   guint64 wake_seq, idle_seq;
-  /* Highest value of idle_seq, which marks the store as idle, that every in-sync node has
-   * received. */
+  /* The highest `idle_seq` that every in-sync node has received. */
   guint64 idle_seq_sent;
   gboolean was_idle_at_start; /* All writes of the previous run were durable. */
   QfsNodeSet wake_acked;      /* Nodes that have recorded that writes have resumed. */

@@ -37,7 +37,8 @@
 /* A slow node is removed from the in-sync set only if enough other nodes are faster by this
  * factor. */
 #define SLOW_FACTOR 4
-/* Half-life of a node's recent worst response time, by which the speeds of nodes are compared. */
+/* The speeds of nodes are compared by their worst recent response times, which decay with this
+ * half-life. */
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
 /* The longer half-life that applies while the node keeps answering. Busy nodes pause in turn, for
  * example for checkpoints. If their pauses were soon forgotten, the node that is pausing now would
@@ -368,8 +369,8 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
     any = any || is_slow_suspect(&c->peer[i]);
   if (!any || !qfs_has_started(c) || c->closing)
     return FALSE;
-  /* Requests fail at once if a needed node counts as absent. A node that was idle until now is
-   * therefore given enough time to answer a heartbeat. */
+  /* Requests fail at once if a needed node counts as absent. The timeout passed here is therefore
+   * long enough for a node that was idle until now to answer a heartbeat. */
   const Presence seen = survey_presence(c, 2 * beat_us(c) + usual_us(c), qfs_now_us(c));
   return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen);
 }
@@ -426,7 +427,8 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   const Presence seen = survey_presence(c, usual_us(c), now_us);
   if (!suffice_with_slow(c, &seen))
     return;
-  /* A view change waits for each node that rejoins, even if the others would suffice. */
+  /* A view change waits for each slow node that rejoins the in-sync set, even if the others would
+   * suffice. Requests then wait for a slow disk too. */
   const QfsNodeSet rejoining =
       c->view_state->is_stable ? 0 : seen.outside & c->proposal->view.in_sync & ~c->proposal->acked;
   const gboolean disks_are_slow =

@@ -39,8 +39,8 @@ void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer);
  * a later epoch. Call this when their replies are no longer needed. A late resend could
  * otherwise restore a key that has since been deleted and whose tombstone has been collected. */
 void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done);
-/* Pings those of `nodes` that have no unanswered request, so that their silence is noticed
- * (liveness.c). */
+/* Pings those of `nodes` that have no unanswered request. A node's silence is noticed only while it
+ * owes a reply (liveness.c). */
 void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes);
 /* Sends a message without tracking a reply. Takes ownership of `message`. */
 void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message);

@@ -62,8 +62,8 @@ static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report) {
   g_free(peer->quarantine);
   peer->quarantine = g_strdup(report->reason);
-  /* The node's last statistics are older than this reply, so ignore their claim that the
-   * quarantined replica is gone. */
+  /* The node's last statistics are older than this reply. If they say that the quarantined replica
+   * is gone, that may no longer be true. */
   peer->stats.is_quarantine_gone = FALSE;
   if (!report->is_new)
     return;
@@ -106,8 +106,8 @@ void qfs_peer_reject_replica(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   QFS_CHECK(c, !qfs_peer_needs_rebuild(peer));
   peer->rebuild = REBUILD_WANTED;
   peer->restored = TRUE;
-  /* Requests wait for a node that is marked as slow, as this one was for its salvage. They must not
-   * wait for its rebuild, which may need nodes that never return. */
+  /* The salvage marked this node as slow, which makes requests wait for it. Clear that mark:
+   * requests must not wait for a rebuild, which may need nodes that never return. */
   if (peer->salvage == SALVAGE_DONE)
     peer->is_slow = FALSE;
   if (is_damage) {

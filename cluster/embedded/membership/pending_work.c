@@ -72,8 +72,8 @@ QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c) {
   return missing + 2 > qfs_replicas(c) || c->damage->awaits_return ? awaited : 0;
 }
 
-/* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
- * result is negative if they are no majority. */
+/* Returns how many of `nodes` may fail while the rest are still a majority of a store with `size`
+ * nodes. The result is negative if `nodes` are not a majority even now. */
 static int spare_votes(QfsNodeSet nodes, guint size) {
   return (int)qfs_node_set_count(nodes & qfs_node_set_all(size)) - (int)(size / 2 + 1);
 }

@@ -14,11 +14,11 @@
 /* The state in c->undecided. Code in other folders only reads it. */
 typedef struct QfsUndecided {
   GHashTable *keys;   /* The set of undecided keys, or NULL if there is none. */
-  QfsNodeSet awaited; /* The nodes that recovery has yet to read for one of them. */
+  QfsNodeSet awaited; /* The nodes that recovery must still read to decide these keys. */
 } QfsUndecided;
 
-/* Makes `key` undecided, at least until the nodes `unread` have been read. The set is not empty.
- * A recovery decides the key again as soon as one of them is available. */
+/* Makes `key` undecided until a recovery decides it. `unread` holds the nodes that must be read for
+ * that, and must not be empty. A recovery runs as soon as one of them is available. */
 void qfs_undecided_add(QfsCoordinator *c, const char *key, QfsNodeSet unread);
 void qfs_undecided_clear(QfsCoordinator *c);
 gboolean qfs_is_undecided(const QfsCoordinator *c, const char *key);

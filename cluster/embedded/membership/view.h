@@ -83,8 +83,9 @@ QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash);
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash);
 /* Returns the missing nodes that may have acknowledged versions that recovery has not seen. */
 QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c);
-/* Returns the nodes that may have, or may have lost, a needed copy of a write. A node that is still
- * being added is not among them, because it has counted for no write quorum. */
+/* Returns the nodes that may have been given a needed copy of a write, whether or not they still
+ * have it. A node that is still being added is not among them, because it has counted for no write
+ * quorum. */
 QfsNodeSet qfs_view_data_nodes(const QfsCoordinator *c);
 /* Returns TRUE if an undecided key awaits a node that a shrink has removed. The earlier in-sync sets
  * must then stay in the view, because only they keep that node's replica from being deleted. */
