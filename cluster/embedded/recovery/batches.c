@@ -188,9 +188,9 @@ static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *aband
   return FALSE;
 }
 
-/* Only the transaction's own records match, not later versions of their keys. A later version may
- * be the only intact copy of an acknowledged write, and the transaction may merely seem abandoned
- * because the members have removed its intent. */
+/* `row` matches only if it is one of the transaction's own records, not a later version of the same
+ * key. A later version may be the only intact copy of an acknowledged write, and the transaction
+ * may merely seem abandoned because the members have removed its intent. */
 gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, const QfsRecord *row) {
   for (guint i = 0; i < r->abandoned->len; i++) {
     const QfsFoundIntent *found = r->abandoned->pdata[i];
@@ -320,13 +320,14 @@ gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
   return is_any;
 }
 
-/* Returns FALSE if the valid version of some key may exist only on missing nodes. */
+/* Adds the valid rows of non-members to the versions to recover. Returns FALSE if the valid version
+ * of some key may exist only on missing nodes. */
 static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
   QfsRecovery *r = c->recovery;
   GHashTableIter iter;
   gpointer key, value;
   g_hash_table_iter_init(&iter, r->non_member_rows);
-  /* The order does not matter, because the newest version of each key wins. */
+  /* The keys can be visited in any order, because each is decided on its own. */
   while (g_hash_table_iter_next(&iter, &key, &value)) {
     const GPtrArray *rows = value;
     if (qfs_recovery_is_undecided(r, key))

@@ -75,12 +75,14 @@ typedef enum {
 
 /* The search for the valid version of a key that no in-sync replica can read. */
 typedef struct {
-  QfsNodeSet pending;   /* Nodes that have not replied yet. */
-  QfsNodeSet failed;    /* Nodes that were lost or could not read the row. */
-  gboolean is_refused;  /* Some node has failed for another reason than a corrupt row. */
-  gboolean has_witness; /* Some node has shown the valid version, or that there is none. */
-  gboolean is_copy;     /* A trusted node has the write of the divergent row, even if corrupt. */
-  QfsRecord *newest;    /* The newest valid row so far, or NULL. */
+  QfsNodeSet pending;  /* Nodes that have not replied yet. */
+  QfsNodeSet failed;   /* Nodes that were lost or could not read the row. */
+  gboolean is_refused; /* Some node has failed for another reason than a corrupt row. */
+  /* Some node has returned a valid version, or shown that the key has none. */
+  gboolean has_witness;
+  /* A trusted node has a row, perhaps corrupt, of the same write as the divergent row. */
+  gboolean is_copy;
+  QfsRecord *newest; /* The newest valid row so far, or NULL. */
 } Inquiry;
 
 struct QfsCatchup {
@@ -328,8 +330,8 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   qfs_rpc_send(c, &c->peer[u->node], message, divergent_removed, ticket_new(u));
 }
 
-/* Returns TRUE if a recovery has run without this row of `node`. The row is then valid only if the
- * in-sync nodes have it too. */
+/* Returns TRUE if a recovery has gone on without this row of the out-of-sync `node`, and has
+ * thereby discarded it. The row is then valid only if the in-sync nodes have it too. */
 static gboolean is_discarded(const QfsCoordinator *c, guint node, const QfsRecord *row) {
   return !qfs_node_set_has(c->view.in_sync, node) &&
          !qfs_was_durable_when_left(c, node, row->seq) &&
@@ -631,8 +633,9 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   for (guint i = 0; i < n; i++) {
     QfsRecord *record = reply->records->pdata[i];
     guint64 hash = qfs_key_hash(record->key);
-    /* A placeholder may replace the previous version only if its own write is durable, and so has
-     * other copies. Until then the coordinator has that write. */
+    /* A placeholder (for a corrupt row) may replace the node's previous version only if its write
+     * is durable, and so has other copies. The coordinator still has every write that is not
+     * durable, so copy the intact record from there instead. */
     if (record->is_placeholder)
       record = qfs_write_intact_record(c, record);
     if (!should_hold(c, u, hash))
@@ -728,7 +731,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  /* The node has received no write that the wipe could have erased. */
+  /* The node was not joining yet, so the wipe cannot have erased a new write. */
   QFS_CHECK(c, peer->rebuild == REBUILD_WANTED && peer->state == PEER_KNOWN);
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->rebuild = REBUILD_FILLING;
@@ -927,7 +930,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
-/* Forgets the progress that the state of the nodes has made invalid. */
+/* Forgets how far the node's catch-up has copied, where changes to the node or to its sources have
+ * made that progress invalid. */
 static void forget_invalid_progress(QfsCoordinator *c, QfsPeer *peer) {
   if (peer->state == PEER_CLOSED || peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_WANTED)
     g_clear_pointer(&peer->interrupted, g_free);
