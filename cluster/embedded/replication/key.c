@@ -104,8 +104,9 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
   wake_ack_waiters(c, key);
 }
 
-/* Earlier writes of the key may still be in flight. Only single-record writes need to be
- * checked, because a multi-key transaction keeps its keys locked until it is acknowledged. */
+/* The newest remaining version may be in an earlier write that is still in flight. Only
+ * single-record writes need to be searched, because a multi-key transaction keeps its keys locked
+ * until it is acknowledged. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused) {
   QfsRecord *newest = key->acked;
   for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {

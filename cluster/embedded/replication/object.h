@@ -50,7 +50,8 @@ typedef struct {
 /* Starts a replicated write of args->chunks, and takes ownership of that array. The write stays
  * registered with the large value until all replicas have the chunks. */
 QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, const QfsChunkWriteArgs *args);
-/* Discards the extra copies of the chunk writes that have become durable. */
+/* Discards the extra copies (see QfsChunkWriteArgs.hash) of the chunks whose writes have become
+ * durable. */
 void qfs_object_discard_extra_copies(QfsCoordinator *c);
 /* Registers an incomplete chunk write with the large value that it belongs to. Reads of the
  * value, and records that refer to it, then wait for the chunks. */
@@ -69,8 +70,9 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
 /* Like qfs_garbage_add(), but queues the older rows that `chunks` replace. Rows with a write
  * number below `from` are kept. */
 void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks);
-/* Like qfs_garbage_add(), for rows that no present replica needs and that an unknown earlier write has
- * replaced. They also stay until any new replica has the earlier writes of the value. */
+/* Like qfs_garbage_add(), for rows that were replaced by an earlier write whose sequence number is
+ * unknown. No present replica needs them, but they stay until every new replica has received the
+ * earlier writes of the value. */
 void qfs_garbage_add_replaced(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks);
 /* Queues the intent `id` (the stored decision of a multi-key transaction) for removal from all
  * nodes. The intent is removed once operation `seq`, which commits the transaction, is durable on

@@ -13,7 +13,8 @@
  * followed by the round that tells the nodes the new durable mark. Code that waits for `durable_mark`,
  * `sent_mark` or `done` must call this, because a small write alone may get no round for 30 s. */
 void qfs_sync_round_schedule(QfsCoordinator *c);
-/* Like qfs_sync_round_schedule, for a caller that does not wait for `sent_mark`. */
+/* Like qfs_sync_round_schedule, but a trickle may postpone the second round, which tells the nodes
+ * the new durable mark. The caller must therefore not wait for `sent_mark`. */
 void qfs_sync_round_schedule_one(QfsCoordinator *c);
 /* Counts a new write, and makes sure that it reaches stable storage after the usual delay. */
 void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message);
@@ -64,7 +65,8 @@ typedef struct QfsSyncRound {
   /* `began_us` is the time of the first write in the current series of small writes. The series
    * ends at `pause_us` unless another write follows. */
   gint64 began_us, pause_us;
-  /* The series has lasted for at least QFS_SYNC_DELAY_US, so its rounds may be postponed. */
+  /* The series of small writes has lasted for at least QFS_SYNC_DELAY_US, so sync rounds may be
+   * postponed. */
   gboolean is_trickle;
   /* The nodes that are syncing their redo logs instead of a round, and n_issued when they began. */
   QfsNodeSet syncing;
