@@ -18,7 +18,7 @@
 typedef struct {
   QfsRepair *repair;
   QfsRecord *record;  /* The version that is being checked. */
-  guint64 index;      /* Some replica has each chunk before this one. */
+  guint64 index;      /* Every chunk before this one has been found on some replica. */
   QfsNodeSet lacking; /* The nodes that lack the chunk at `index`. */
 } Check;
 

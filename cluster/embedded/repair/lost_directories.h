@@ -13,7 +13,9 @@ typedef void (*QfsOrphansDone)(QfsCoordinator *c, gboolean all, gpointer data);
  * returns. `done` may be called before the function returns. */
 void qfs_lost_directories_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
                                  gpointer data);
-/* Remembers the directories of the recovered `records` (QfsRecord), which are borrowed. */
+/* Remembers the directories that contain the recovered `records` (QfsRecord), because a power
+ * failure may have lost those directories. The records are borrowed. */
 void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *records);
-/* Recreates the lost ones among the remembered directories, if the store accepts writes. */
+/* If the store accepts writes, checks the directories that qfs_lost_directories_note_recovered has
+ * remembered, and recreates those that are lost. */
 void qfs_lost_directories_consider(QfsCoordinator *c);

@@ -15,11 +15,15 @@ typedef struct QfsRepairs {
   /* Maps the number of each directory that a power failure may have lost to one recovered
    * QfsRecord in it. NULL if there is nothing to check. */
   GHashTable *recovered_children;
-  gboolean has_queued_saved_rows; /* See QfsCoordinatorConfig.unreadable_rows. */
-  guint64 saved_digest;           /* The sum of the digests of the rows in the saved list. */
+  /* TRUE once the repairs of the rows in QfsCoordinatorConfig.unreadable_rows have been queued. */
+  gboolean has_queued_saved_rows;
+  /* The sum of the digests of the unreadable rows that were last saved (unreadable.h). It shows
+   * whether the list has changed. */
+  guint64 saved_digest;
 } QfsRepairs;
 
-/* The index in QfsDamagedRow.chunk that stands for qfs_repair_check_chunks. No chunk has it. */
+/* A QfsDamagedRow with this chunk index is not a single row, but a check of all chunks of a value
+ * (qfs_repair_check_chunks). No real chunk has this index. */
 #define QFS_REPAIR_ALL_CHUNKS G_MAXUINT64
 
 typedef struct {
@@ -67,7 +71,8 @@ QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash);
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
 /* Starts the repair of a chunk row, which ends with qfs_repair_end_attempt(). */
 void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair);
-/* Starts a check of qfs_repair_check_chunks(), which ends with qfs_repair_end_attempt(). */
+/* Starts a check that qfs_repair_check_chunks() has queued. The check ends with
+ * qfs_repair_end_attempt(). */
 void qfs_lost_chunks_start(QfsCoordinator *c, QfsRepair *repair);
 /* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
  * the key's lock. */
@@ -116,7 +121,7 @@ typedef struct QfsScrubRange QfsScrubRange;
 /* The state in c->scrub. */
 typedef struct QfsScrubState {
   QfsScrub *run;        /* The scrub in progress, or NULL. */
-  QfsScrubRange *range; /* The range of rows that it is comparing. */
+  QfsScrubRange *range; /* The range of rows that the scrub is comparing. */
   /* The saved progress of comparisons before a move, indexed by the size of the in-sync set. */
   QfsMovePlace move_place[QFS_NODES_MAX + 1];
   /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
@@ -130,8 +135,8 @@ typedef struct QfsScrubState {
   /* Directories may be lost, because nodes were evicted or records were lost since the last
    * complete scrub. */
   gboolean lost;
-  /* A stray row may be the last intact copy of a row that only a comparison of all nodes will find,
-   * because the list of damaged rows is bounded. */
+  /* Stray rows must be kept until all nodes have been compared. One of them may be the last intact
+   * copy of a damaged row that did not fit into the bounded list of such rows. */
   gboolean needs_strays;
   guint64 recreated_logged; /* Number of recreated directories that have been logged. */
   gint64 at_us;             /* Time of the next scheduled scrub. */

@@ -11,7 +11,8 @@ void qfs_scrub_consider(QfsCoordinator *c);
 void qfs_scrub_poll(QfsCoordinator *c);
 /* Returns TRUE if a scrub or a comparison of any kind is running, interrupted or due. */
 gboolean qfs_scrub_is_pending(const QfsCoordinator *c);
-/* Returns TRUE if a stray row may be the last intact copy of a row that no scrub has found yet. */
+/* Returns TRUE if a stray row may be the last intact copy of a damaged row that a scrub has yet to
+ * find. */
 gboolean qfs_scrub_needs_strays(const QfsCoordinator *c);
 /* Returns TRUE if a comparison of the replicas is due, for example because a node has returned. */
 gboolean qfs_scrub_comparison_is_due(const QfsCoordinator *c);
@@ -36,7 +37,8 @@ void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer);
 /* Forgets the saved progress of the comparisons before a move if a recovery has proposed the
  * view. */
 void qfs_scrub_view_proposed(QfsCoordinator *c);
-/* Forgets a place that was saved for the current in-sync set, because a new move begins. */
+/* Called when a new move of keys begins. Forgets how far the current in-sync nodes were compared
+ * for an earlier move. */
 void qfs_scrub_forget_move_place(QfsCoordinator *c);
 /* Saves how far the in-sync nodes have been compared for a move, unless damage is pending. */
 void qfs_scrub_save_move_place(QfsCoordinator *c);

@@ -45,8 +45,8 @@ struct QfsScrubRange {
   guint64 id;
   QfsScrubPass pass; /* QFS_SCRUB_RECORDS or QFS_SCRUB_CHUNKS. */
   gboolean verify;   /* TRUE if the comparison also reads and verifies the data of each record. */
-  /* The records that the nodes have named: one in each directory, and the large files. NULL if this
-   * scrub does not search for lost directories and lost chunks. */
+  /* The records that the nodes have returned with their digests: one entry of each directory, and
+   * the large files. NULL if this scrub does not search for lost directories and lost chunks. */
   GPtrArray *named;
   Stage stage;
   /* The range starts after `at` and ends with `until`. An empty `until` extends the range to the
@@ -402,8 +402,8 @@ static void search_orphans(QfsCoordinator *c, gpointer data) {
   for (guint i = 0; i < s->named->len; i++) {
     QfsRecord *record = s->named->pdata[i];
     const guint64 dir = qfs_key_dir(record->key);
-    /* The range may have been shortened after a node had named the record, which has then been
-     * neither compared nor repaired. */
+    /* Skip a record beyond the end of the range, because it has been neither compared nor repaired.
+     * The range may have been shortened after a node returned the record. */
     if (has_end(s) && qfs_key_order(record->key, s->until.key) > 0)
       continue;
     if (dir > QFS_ROOT_NUMBER && !g_hash_table_contains(children, (gpointer)(gsize)dir))

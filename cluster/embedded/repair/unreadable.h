@@ -11,7 +11,8 @@
 #include "cluster/embedded/core/types.h"
 
 /* Returns a new text that completes "waiting for ", while the store has stranded rows
- * (membership/damage.h). It names a file or snapshot that needs one, and what the user can do. */
+ * (membership/damage.h). The text names a file or snapshot that needs such a row, and says what the
+ * user can do. */
 char *qfs_unreadable_reason(const QfsCoordinator *c);
 /* Passes the list of unreadable rows to the store for saving, if it has changed. Call this only
  * while the repair queue is empty, because queued rows would be left out. */
