@@ -11,5 +11,6 @@ void qfs_strays_init(QfsCoordinator *c);
 void qfs_strays_consider(QfsCoordinator *c);
 /* Stops the job that removes rows from nodes that are not their replicas, if it is running. */
 void qfs_strays_stop(QfsCoordinator *c);
-/* Notes that the new view records any expected stray rows. */
+/* Called when a new view takes effect. Clears the request for a view that records that stray rows
+ * may exist, because this view does. */
 void qfs_strays_view_adopted(QfsCoordinator *c);
