@@ -58,10 +58,12 @@
 #define SPANS_MANY 8
 
 typedef struct {
-  guint64 id;     /* 0 while the collection is interrupted. */
-  guint64 began;  /* A sequence number of the collection's first epoch, above all earlier writes. */
-  guint64 epoch;  /* Epoch of the cluster view in which this collection runs. */
-  gboolean whole; /* TRUE while the collection has skipped no chunk row that may be an orphan. */
+  guint64 id; /* 0 while the collection is interrupted. */
+  /* A sequence number in the epoch in which the collection began. No earlier write has a higher
+   * one. */
+  guint64 began;
+  guint64 epoch;    /* Epoch of the cluster view in which this collection runs. */
+  gboolean whole;   /* TRUE while the collection has skipped no chunk row that may be an orphan. */
   QfsNodeSet nodes; /* Nodes that still have to be searched for orphaned chunks. */
   guint node;       /* The node that is being searched for orphaned chunks. */
   /* The last chunk row examined on the current node. Its object ID is unset before the first

@@ -18,7 +18,8 @@ void qfs_chunk_gc_stop(QfsCoordinator *c);
 /* Returns TRUE if a run has begun or was requested, and qfs_tombstone_gc_may_run holds. The run may
  * still have to wait for a sync round, for the tombstone collector or for its retry delay. */
 gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c);
-/* Returns TRUE if a run has begun or its time has come, even if something prevents it. */
+/* Returns TRUE if a run has begun, or was requested and its retry delay has passed, even if
+ * something prevents it from running. */
 gboolean qfs_chunk_gc_is_pending(const QfsCoordinator *c);
 /* Fills in the chunk_gc members of `out`, and sets tombstone_gc_running if a forced run is due. */
 void qfs_chunk_gc_status(const QfsCoordinator *c, QfsEngineStatus *out);
