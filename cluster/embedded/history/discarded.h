@@ -34,9 +34,10 @@ void qfs_discarded_note_start(QfsCoordinator *c);
 void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms);
 /* Writes the records of due snapshots that could not be written so far, if that is possible now. */
 void qfs_discarded_store(QfsCoordinator *c);
-/* Deletes the records of the due snapshots for which `taken` was in time. Called when the record of
- * `taken` has been sent, so that one sync round serves both. If a crash loses that record, the store
- * was not idle (qfs_discarded_note_start). */
+/* Deletes the records that say that a snapshot is due, if `taken` was in time for them. Called as
+ * soon as the record of `taken` has been sent, so that one sync round covers it and the deletions.
+ * If a crash keeps the deletions but loses that record, qfs_discarded_note_start restores the
+ * gap. */
 void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken);
 /* Returns the wall-clock time of the first automatic snapshot between the positions `position` and
  * `next` that is discarded, due, or stored but not yet readable. Returns 0 if there is none. */

@@ -81,8 +81,10 @@ typedef struct {
   char *key;
   QfsFetchDone done;
   gpointer data;
-  QfsRecord *fallback; /* The current version if its age is unknown, or NULL. */
-  guint64 until;       /* The UNTIL that a search in the trash asks for. */
+  /* The current version if it is a lost file of unknown age, or NULL. It is the result unless the
+   * key has a historical version from the snapshot's time or later. */
+  QfsRecord *fallback;
+  guint64 until; /* The UNTIL that a search in the trash asks for. */
 } Search;
 
 static void search_end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *version) {

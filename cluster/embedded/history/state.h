@@ -29,7 +29,8 @@ typedef struct {
 
 /* The state in c->history_jobs. Code in other folders only reads it. */
 typedef struct QfsHistoryJobs {
-  /* The snapshots of discarded.h (QfsSnapshotEntry), sorted like c->history->snapshots. */
+  /* The snapshots (QfsSnapshotEntry) that were discarded or are due (discarded.h), sorted like
+   * c->history->snapshots. */
   GPtrArray *discarded;
   gboolean is_loading;
   QfsStatus load_status; /* Result of the last attempt to load the snapshots. */
@@ -63,14 +64,15 @@ typedef struct QfsObjectSweep QfsObjectSweep;
 /* The state in c->sweep. Code in other folders only reads it. */
 typedef struct QfsSweepState {
   QfsSweep *run;
-  /* The time at which the last sweep began, and the time at which enough had changed to justify the
-   * next one. due_us is 0 until then. */
+  /* began_us is the time at which the last sweep began. due_us is the time at which enough had
+   * changed to justify the next sweep, or 0 if that has not happened yet. */
   gint64 began_us, due_us;
-  QfsHistoryAmount kept; /* What the last sweep has kept. */
+  QfsHistoryAmount kept; /* The amount of history that the last sweep has kept. */
   /* Once the trash entries up to this sequence number have expired, there is enough garbage to
    * justify a sweep. */
   guint64 worthwhile_expiry;
-  /* A request for disk space waits for the large values that were queued up to this sequence number. */
+  /* A request that needs disk space waits until the large values that were queued up to this
+   * sequence number have been searched for unneeded chunks. */
   guint64 awaited_seq;
   /* The shortage of free pages that made the last sweep postpone deleting small rows, or
    * QFS_PAGES_ENOUGH. Another sweep is due once the shortage is less severe. */

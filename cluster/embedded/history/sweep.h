@@ -22,10 +22,11 @@ void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
 /* Adds `bytes` to the disk usage of each snapshot taken between the sequence numbers `birth` and
  * `until`. Does nothing unless a history sweep is running. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
-/* Notes a row that holds no history, but that each sweep must read. Does nothing unless one is running. */
+/* Adds to the estimated cost of a sweep a row that holds no history but must be read. Does nothing
+ * unless a sweep is running. */
 void qfs_sweep_note_cost(QfsCoordinator *c);
-/* Notes a row of `bytes` that stays, and belongs to the historical version `version`. Does nothing unless a
- * history sweep is running. */
+/* Notes that the sweep keeps a row of `bytes` bytes, which belongs to the historical version
+ * `version`. Does nothing unless a sweep is running. */
 void qfs_sweep_note_kept(QfsCoordinator *c, const QfsRecord *version, guint64 until, guint64 bytes);
 /* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
  * (qfs_sweep_want) has not finished, or the large values that were queued by then are still to be
