@@ -190,7 +190,7 @@ void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
 typedef struct {
   char *key;
   guint64 number; /* Number of the ancestor directory to fetch next. */
-  guint depth;    /* Number of directories asked for. */
+  guint depth;    /* Number of ancestor directories fetched so far. */
   guint pending;  /* Calls of look_above() that have not been handled yet. */
   QfsPathDone done;
   gpointer data;

@@ -122,9 +122,9 @@ static gboolean may_have_missed_rows(QfsCoordinator *c, const QfsRead *read,
          may_be_discarded(c, request->read.version);
 }
 
-/* Accepts chunks without a row as holes only if the newest version has the same object ID and has
- * not lost chunks at its end. Other changes of that version do not matter, so writes elsewhere
- * cannot starve the read. */
+/* Completes a read that found chunks without a row. They count as holes only if the key's newest
+ * version has the same object ID and has not been truncated. Otherwise their rows may have been
+ * discarded. Other changes are ignored, so that writes cannot starve the read. */
 static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest,
                              gpointer data) {
   QfsOp *op = data;
@@ -139,8 +139,8 @@ static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *new
   qfs_op_unref(c, op);
 }
 
-/* Fails a read of a value without holes for which no available replica has some chunk. The chunk
- * was discarded if the version has been replaced, and is lost otherwise. */
+/* Fails a read that found a chunk on no available replica, although the value has no holes. If the
+ * version has been replaced, the chunk was discarded (QFS_STALE). Otherwise it is lost (QFS_IO). */
 static void loss_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
   QfsOp *op = data;
   if (op->request != NULL && status == QFS_OK)
