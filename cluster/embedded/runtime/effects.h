@@ -47,8 +47,8 @@ void qfs_effects_push(QfsEffects *mine, const QfsEffect *effect);
 /* Moves the oldest effect to *out. Returns FALSE if the queue is empty. */
 gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out);
 
-/* Specifies when a thread wakes a node whose wakeup it has postponed: after the thread has run
- * its queued actions (LATER), or when it releases its batch of requests (BATCHED). */
+/* Specifies when a thread wakes a node whose wakeup it has postponed: after the thread has run its
+ * queued effects (LATER), or when it releases its batch of requests (BATCHED). */
 typedef enum { QFS_WAKE_LATER, QFS_WAKE_BATCHED, QFS_WAKE_KINDS } QfsDeferredWake;
 /* Records that the calling thread must wake `node` later. All pending nodes of a thread must
  * have the same `owner`. */

@@ -92,8 +92,8 @@ gint64 qfs_store_scrubbed_ms(const QfsStore *store);
 /* Records that a scrub has ended at the wall-clock time `at_ms`. Also verifies store.conf on the
  * disk, and rewrites it if it is wrong. Failures are only logged. Any thread may call this. */
 void qfs_store_note_scrub(QfsStore *store, gint64 at_ms);
-/* These do the same for the last collection of tombstones and the file `collected`, but leave
- * store.conf alone and ignore failures. */
+/* Like qfs_store_scrubbed_ms and qfs_store_note_scrub, for the last collection of tombstones and
+ * the file `collected`. These functions do not verify store.conf, and do not log failures. */
 gint64 qfs_store_collected_ms(const QfsStore *store);
 void qfs_store_note_collection(QfsStore *store, gint64 at_ms);
 /* These functions read and replace the list of the chunk rows (QfsChunk) that no disk could read. The

@@ -18,8 +18,9 @@ typedef struct QfsStoreNotes QfsStoreNotes;
 /* Starts the thread. `store` must outlive the result. */
 QfsStoreNotes *qfs_store_notes_new(QfsStore *store);
 
-/* These have the thread call qfs_store_note_scrub, qfs_store_note_collection and
- * qfs_store_note_unreadable_rows. The last takes a reference to `rows`, which must not change. */
+/* These functions make the thread call qfs_store_note_scrub, qfs_store_note_collection and
+ * qfs_store_note_unreadable_rows, respectively. The third takes a reference to `rows`, which must
+ * not change afterwards. */
 void qfs_store_notes_save_scrub(QfsStoreNotes *notes, gint64 at_ms);
 void qfs_store_notes_save_collection(QfsStoreNotes *notes, gint64 at_ms);
 void qfs_store_notes_save_unreadable_rows(QfsStoreNotes *notes, GArray *rows);
