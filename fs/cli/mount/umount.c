@@ -140,6 +140,8 @@ static gboolean unmount_with_retries(const QfsMount *mount, gboolean lazy, GErro
     }
     g_error_free(failure);
     g_usleep(10000);
+    /* The process that kept the mount busy may have ended, and queued its pages. */
+    qfs_watchdog_await_queued_pages(mount->minor);
   }
 }
 
