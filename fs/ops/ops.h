@@ -18,6 +18,9 @@ void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_killed_writer_init(struct fuse_lowlevel_ops *ops);
 
+/* The listener must call this for every request, in the order of reading (fs/ops/killed_writer.c). */
+void qfs_killed_writer_note_arrival(QfsFs *fs, const struct fuse_in_header *header);
+
 /* Frees the directory handles that are still open after the unmount (fs/ops/readdir.c). */
 void qfs_dir_handles_free(QfsFs *fs);
 

@@ -1,7 +1,9 @@
 """The checks of test_killed_writer.sh. Usage: killed_writer.py MOUNT DAEMON-PID."""
 
 import contextlib
+import ctypes
 import glob
+import mmap
 import os
 import signal
 import sys
@@ -87,6 +89,28 @@ def check_ending(ending, number):
     print(f"{'ok' if is_same else 'not ok'} - a write that is ended by {ending} leaves only stored bytes", flush=True)
 
 
+def is_cached(fd):
+    libc, resident = ctypes.CDLL(None), ctypes.c_ubyte()
+    with mmap.mmap(fd, 1, mmap.MAP_PRIVATE) as mapping:
+        libc.mincore(ctypes.byref(ctypes.c_char.from_buffer(mapping)), ctypes.c_size_t(1), ctypes.byref(resident))
+    return resident.value & 1
+
+
+def check_bystander():
+    """A needless drop could undo the change that another process's write has just made to a page."""
+    fd = os.open(f"{mount}/shared", os.O_RDWR | os.O_CREAT)
+    os.pwrite(fd, b"o" * SIZE, 0)
+    os.pread(fd, SIZE, 0)
+    if (bystander := os.fork()) == 0:
+        os.open(f"{mount}/shared", os.O_RDWR)
+        (thread := threading.Thread(target=int)).start()
+        thread.join()
+        os._exit(0)
+    os.waitpid(bystander, 0)
+    print(f"{'ok' if is_cached(fd) else 'not ok'} - the exit of a threaded process that was not writing drops no page")
+    os.close(fd)
+
+
 def check_close(name, flags):
     closer = threading.Thread(target=os.close, args=(os.open(f"{mount}/{name}", flags),))
     with stopped_daemon():
@@ -98,6 +122,7 @@ def check_close(name, flags):
 
 check_ending("a signal", signal.SIGKILL)
 check_ending("the exit of another thread", signal.SIGUSR1)
+check_bystander()
 check_close("file", os.O_RDONLY)
 check_close("file", os.O_WRONLY)
 check_close(".quorumfs/status", os.O_RDONLY)
