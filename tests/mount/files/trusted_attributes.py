@@ -36,7 +36,9 @@ def sendfile_without_fstat(path):
     try:
         return os.sendfile(os.memfd_create("copy"), source, 0, 1 << 20) > 0
     except OSError as error:
-        return error.errno in (errno.EINVAL, errno.ESPIPE)
+        # Debian's Linux 7.2 and 7.3 report the daemon's refusal as EIO.
+        is_replaced = error.errno == errno.EIO and int(os.uname().release.split(".")[0]) >= 7
+        return error.errno in (errno.EINVAL, errno.ESPIPE) or is_replaced
     finally:
         os.close(source)
 
