@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Goal: a call that begins during an outage of etcd never reaches a file that another host has moved away before.
+# A lookup that times out confirms a known name, so the rest of the call must fail even if etcd is back by then.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+
+start_etcd && mount_host a || exit 1
+start_server relay python3 "$top/tests/lib/relay.py" "$etcd_host" 23911:23791
+within 60 listens 23911 || exit 1
+etcd_endpoints=http://$etcd_host:23911 request_timeout_ms=1000 mount_host b || exit 1
+a=$work/a b=$work/b relay=$(server_pid relay)
+reads_as() { [ "$(cat "$b/d/f" 2>&1)" = "$1" ]; }
+
+# The delays only aim at the moment after the lookup has failed. Each check holds for any timing.
+for delay in 1.3 2.3; do
+  mkdir -p "$a/d" && echo "old $delay" >"$a/d/f" && within 60 reads_as "old $delay" || exit 1
+  kill -STOP "$relay"
+  mv "$a/d" "$a/moved-$delay" && mkdir "$a/d" && echo new >"$a/d/f" || exit 1
+  within 60 not ls "$b" >/dev/null 2>&1
+  (sleep "$delay" && kill -CONT "$relay") &
+  { echo line >>"$b/d/f"; } 2>/dev/null
+  wait $!
+  passes "the host recovers after $delay s" within 60 ls "$b/d"
+  is "$(cat "$a/moved-$delay/f")" "old $delay" "an append does not reach the moved file after $delay s"
+done
+unmount_host b
+finish
