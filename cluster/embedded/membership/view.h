@@ -90,8 +90,9 @@ QfsNodeSet qfs_view_data_nodes(const QfsCoordinator *c);
 /* Returns TRUE if an undecided key awaits a node that a shrink has removed. The earlier in-sync sets
  * must then stay in the view, because only they keep that node's replica from being deleted. */
 gboolean qfs_view_awaits_departed_node(const QfsCoordinator *c);
-/* Returns entry `i` of the list of in-sync sets whose writes may not be durable yet. If the list
- * overflowed, the overflow entry is returned as qfs_view_data_nodes(). */
+/* Returns entry `i` of the list of in-sync sets whose writes may not be durable yet. An entry that
+ * stands for any nodes, as after an overflow of the list, is returned with qfs_view_data_nodes() as
+ * its nodes. */
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i);
 /* Returns TRUE if a recovery that has read only the nodes in `seen` may have missed a version
  * acknowledged under the in-sync set c->view.non_durable[i]. `hash` selects one key, and NULL

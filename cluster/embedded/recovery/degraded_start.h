@@ -23,8 +23,9 @@ guint64 qfs_degraded_start_from(const QfsCoordinator *c);
 /* Returns TRUE if the write `seq` was durable when `node` left the in-sync set. The node's row of
  * that write is then valid, whatever a later recovery has discarded (the rule on discarded rows). */
 gboolean qfs_was_durable_when_left(const QfsCoordinator *c, guint node, guint64 seq);
-/* Returns how many nodes must hold a row of a key that an earlier recovery discarded before such
- * a row could be the key's last surviving copy. Returns 0 if discarded rows are never needed. */
+/* A row that an earlier recovery discarded may be its key's last surviving copy, but only if enough
+ * nodes hold discarded rows of that key. Returns that number of nodes, or 0 if discarded rows are
+ * never needed. */
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);
 /* Returns the missing nodes that may have data of their own, or 0 if all of them were evicted. */
 QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c);

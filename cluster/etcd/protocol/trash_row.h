@@ -19,14 +19,14 @@
 /* The maximum number of operations that create or delete one entry. */
 #define ETCD_TRASH_ENTRY_OPS 3
 
-/* Returns the key in `table`, which is ETCD_TRASH or ETCD_TRASH_TAILS, of an entry of the record key
- * `key`. */
+/* Returns the etcd key of the trash entry with the record key `key` and the UNTIL `until`. `table`
+ * is ETCD_TRASH or ETCD_TRASH_TAILS. */
 EtcdKey etcd_trash_key(const char *table, const char *key, guint64 until);
 /* Reverses etcd_trash_key for ETCD_TRASH. Returns the newly allocated record key. */
 char *etcd_trash_key_parse(const char *etcd_key, guint64 *out_until);
 
-/* In the following functions, an `entry` is a marked record under its original key, whose `seq` is its
- * UNTIL. */
+/* In the following functions, `entry` is a record that is marked as deleted or replaced. It has its
+ * original key, and its `seq` holds the entry's UNTIL. */
 
 /* Returns the key in ETCD_HOLDS of an entry that has chunks. */
 EtcdKey etcd_hold_key(const QfsRecord *entry);

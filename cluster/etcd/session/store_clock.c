@@ -20,7 +20,8 @@ typedef struct {
   /* The writer's EtcdEnv.clock_id, and its monotonic time when the sample was taken. */
   guint64 clock_id, monotonic_us;
   gboolean is_read_only; /* The writer is a read-only mount. */
-  gboolean is_legacy; /* The writer has version 0.8, in which a read-only mount offers its time. */
+  /* The writer runs quorumfs 0.8, which answers samples even from a read-only mount. */
+  gboolean is_legacy;
   /* The revision that wrote the sample, or 0 if there is none, and when the mirror received it. */
   gint64 written, seen_us;
 } Sample;
