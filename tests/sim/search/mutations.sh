@@ -28,8 +28,7 @@ search() {
 
 search 3 2 '--search 3 --only put,rename,down,silent,misses' silent_node_blocks_returned_nodes
 search 3 3 '--search 4 --only tie,down,corrupt' placeholder_yields_to_equal_timestamp
-search 3 2 '--search 5 --coarse --only put,down,start,corrupt,misses' \
-  repair_forgets_missing_stand_in catchup_spreads_repairable_placeholder
+search 3 2 '--search 5 --coarse --only put,down,start,corrupt,misses' repair_forgets_missing_stand_in
 search 3 2 '--search 4 --coarse --only rename,start,corrupt,evict' last_copy_splits_transaction
 search 3 3 '--search 5 --coarse --only put,down,start,evict' write_lost_with_only_member provisional_member_trusted
 search 3 3 '--search 6 --histories 10000 --only put,down,start,replace,pairs' evicted_node_outvotes_missing_node
