@@ -83,6 +83,17 @@ static void test_compaction_is_no_restore(void) {
   ASSERT_OK(site_put(site, sleeper, "saved", 2));
 }
 
+/* The environment's original `txn` operation, while a scenario replaces it. */
+static void (*deliver_txn)(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data);
+
+/* Makes the condition of every reservation of file numbers fail. */
+static void refuse_numbers(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data) {
+  for (guint i = 0; i < txn->then->len; i++)
+    if (strcmp(g_array_index(txn->then, EtcdOp, i).key, ETCD_NUMBERS) == 0)
+      etcd_if_value(txn, ETCD_VALUE_IS, ETCD_NUMBERS, g_bytes_new_static("x", 1));
+  deliver_txn(env, txn, done, user_data);
+}
+
 /* A host that has missed commits waits for the acknowledgements of all hosts with read permits. It
  * asks for them without a commit, so a host whose watch has silently died must notice that by other
  * means than the head. */
@@ -96,15 +107,15 @@ static void test_return_after_compaction_is_acknowledged(void) {
   ASSERT_OK(site_put(site, reader, "later", 1));
   site_run(site, 100);
   reader->watch.func = NULL;
+  /* The sleeper also reserves new file numbers, and that commit would change the head. */
+  deliver_txn = sleeper->env.txn;
+  sleeper->env.txn = refuse_numbers;
   site->live.server->compacted = site->live.server->revision;
   site_run(site, 500);
   const gint64 begun_us = site->live.now_us;
   ASSERT_OK(site_get(site, sleeper, "later"));
   g_assert_cmpint(site->live.now_us - begun_us, <, 5000 * MS);
 }
-
-/* The environment's original `txn` operation, while lose_next_write replaces it. */
-static void (*deliver_txn)(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data);
 
 static void lose_reply(const EtcdReply *reply, gpointer data) {
   const EtcdFuture *future = data;
