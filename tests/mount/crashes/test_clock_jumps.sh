@@ -78,8 +78,9 @@ if is_over_etcd; then
 fi
 has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" \
   "status warns about timestamps that are far ahead"
+others="not copied: the source's\|warning: with nodes=1,"
 said=$("$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m" 2>&1 >/dev/null)
-is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's" <<<"$said")" \
+is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "$others" <<<"$said")" \
   "0 1 1" "copy warns about timestamps that are far ahead"
 
 jump -7200 "clock two hours back"
