@@ -95,6 +95,8 @@ passes "a shrink ends once the disk is back" within 60 has_shrunk
 unmount_store
 survives "a shrink"
 
+# The shrink may have put all chunks into the database, as repairs.
+mount_store && cp "$work/data" "$mnt/second" && unmount_store && test -s "$store/node-1/replica.db-data" || exit 1
 # This mount waits 20 seconds for the errors to pass.
 fault r $EIO "*/replica.db-data"
 has "$("$QUORUMFS" mount -q -o "node1=$work/only,store=$store" "$mnt" 2>&1)" "may hold the last copy" \
