@@ -79,6 +79,11 @@ passes "umount keeps a mount point that the user created" test -d "$mnt"
 mount_it -o "store=$store"
 kill_it
 mount_it -o "store=$store,auto_unmount"
+# libfuse's helper gives up if it looks before the kernel has ended the connection, so it is held until then.
+helper=$(pgrep -f "^[^ ]*fusermount3 .*$mnt\$")
+kill -STOP "$helper"
 kill_it
+within 60 not ls "$mnt" 2>/dev/null
+kill -CONT "$helper"
 passes "auto_unmount removes a mount that has replaced a dead one" within 60 not is_mounted
 finish
