@@ -129,7 +129,8 @@ fails_with 1 "large: not in the trash" "gc --history deletes the losses" undelet
 # --- entries that only a snapshot still holds ---
 if ! is_over_etcd; then
   mkdir "$mnt/held" && echo old | tee "$mnt/held/a" >"$mnt/outdated" && mkdir "$mnt/.quorumfs/snapshots/keeper"
-  rm "$mnt/outdated" && echo new | tee "$mnt/held/b" >"$mnt/outdated" && rm -r "$mnt/held" "$mnt/outdated"
+  # The directory stays. Its times may be stored at any moment, and the snapshot would not hold that new version.
+  rm "$mnt/outdated" && echo new | tee "$mnt/held/b" >"$mnt/outdated" && rm "$mnt"/held/{a,b} "$mnt/outdated"
   "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
   unmount_store
   mount_later 0 || exit 1
