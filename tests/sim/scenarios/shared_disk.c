@@ -106,8 +106,32 @@ static void test_catchup_receives_lost_write(void) {
   harness_free(harness);
 }
 
+/* The recovery finds the intent that the coordinator has just sent again, and removes it. A power
+ * failure then takes the unsynced writes of one node, which has the only copy of one name. */
+static void test_recovered_rename_is_flushed(void) {
+  for (guint survivor = 1; survivor <= 2; survivor++) {
+    Harness *harness = harness_new(2, 1);
+    g_autofree char *from = harness_key(harness, "from", NODES(1)),
+                    *to = harness_key(harness, "to", NODES(2));
+    g_assert_cmpint(harness_put(harness, to, "value"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_node_set_all(2));
+    /* The first recovery with an intent flushes anyway, to discard the writes of earlier runs. */
+    g_assert_cmpint(harness_rename(harness, to, from), ==, QFS_OK);
+    remount_disk(harness);
+    harness_wait_idle(harness, qfs_node_set_all(2));
+    g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+    remount_disk(harness);
+    harness_lose_power(harness, NODES(survivor));
+    g_assert_true(harness_start(harness));
+    harness_assert_value(harness, from, NULL);
+    harness_assert_value(harness, to, "value");
+    harness_free(harness);
+  }
+}
+
 void add_shared_disk_scenarios(void) {
   harness_add("/shared-disk/catchup-receives-lost-write", test_catchup_receives_lost_write);
   harness_add("/shared-disk/first-read-is-not-stale", test_first_read_is_not_stale);
   harness_add("/shared-disk/first-append-extends-newest", test_first_append_extends_newest);
+  harness_add("/shared-disk/recovered-rename-is-flushed", test_recovered_rename_is_flushed);
 }
