@@ -6,6 +6,7 @@
 #include <string.h>
 
 #define SECONDS_MAX G_GUINT64_CONSTANT(9999999999999) /* A stored deadline has 16 digits. */
+#define UNIX_TIME_DIGITS 10                           /* From 2001 to 2286. */
 
 char *qfs_birthtime_text(const QfsRecord *record) {
   const gint64 second = G_GINT64_CONSTANT(1000000000);
@@ -34,6 +35,9 @@ gint64 qfs_deadline_parse(const char *text) {
     return 0;
   const char *digit = parts[1] != NULL ? parts[1] : "0";
   if (*digit == '\0' || digit[strspn(digit, "0123456789")] != '\0')
+    return 0;
+  /* A lifetime such as 3600 or a date such as 20270106 would delete the file at once. */
+  if (strlen(digit) != 3 && strlen(parts[0]) != UNIX_TIME_DIGITS)
     return 0;
   gint64 deadline_ms = (gint64)seconds * 1000;
   for (int weight = 100; weight > 0 && *digit != '\0'; weight /= 10)

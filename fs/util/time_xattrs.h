@@ -16,6 +16,6 @@ char *qfs_expires_text(const QfsRecord *record);
 
 /* Formats a positive deadline, in milliseconds since 1970, as qfs_expires_text does. */
 char *qfs_deadline_text(gint64 deadline_ms);
-/* Reverses qfs_deadline_text. The fraction is optional, and digits beyond milliseconds are ignored.
- * Returns 0 if `text` is NULL or has another form. */
+/* Reverses qfs_deadline_text. If the seconds have ten digits, as today's do, the fraction is optional
+ * and may have any length. Digits beyond milliseconds are ignored. Returns 0 if `text` is NULL or has another form. */
 gint64 qfs_deadline_parse(const char *text);

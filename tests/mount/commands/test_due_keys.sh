@@ -18,6 +18,10 @@ for given in "$later $later.000" "$later.5 $later.500" "$later.123456789 $later.
   is "$(getfattr --absolute-names --only-values -n user.quorumfs.expires "$mnt/lease")" "${given#* }" \
     "a deadline can have any number of decimal places"
 done
+for mistake in 3600 0.5 20270106 "${later}000"; do
+  fails_with 1 "Invalid argument" "a lifetime, a date or a time in milliseconds is no deadline" \
+    setfattr -n user.quorumfs.expires -v "$mistake" "$mnt/plain"
+done
 is "$("$QUORUMFS" get --json "$mnt/plain" | jq 'has("expires")')" false "a key without one has no such member"
 
 "$QUORUMFS" watch --json -n 1 "$mnt/mark" >"$work/mark" &
