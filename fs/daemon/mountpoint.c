@@ -360,9 +360,9 @@ static gboolean remove_upper_layers(QfsMountpoint *point, GError **error) {
   return TRUE;
 }
 
-gboolean qfs_mountpoint_prepare(QfsMountpoint *point, gboolean keeps_dead, GError **error) {
+gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error) {
   /* Opening the store takes time, during which the dead mount may have been replaced. */
-  if (keeps_dead)
+  if (point->stale && geteuid() == 0)
     return remove_upper_layers(point, error) &&
            (is_own_dead_mount(point->path) ||
             fail(error, point->path, "its topmost mount is no longer a dead quorumfs mount"));

@@ -85,9 +85,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMountpoint, qfs_mountpoint_free)
  * `create` is set. */
 QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError **error);
 /* Unmounts the mounts that crashed daemons left at the mount point, and creates missing
- * directories if point->create is set. With `keeps_dead`, the bottommost dead mount is kept so
- * that qfs_mountpoint_replace_dead can replace it. */
-gboolean qfs_mountpoint_prepare(QfsMountpoint *point, gboolean keeps_dead, GError **error);
+ * directories if point->create is set. When the caller is root, the bottommost dead mount is
+ * kept so that qfs_mountpoint_replace_dead can replace it. */
+gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error);
 /* Replaces the dead mount at `point` with the mount that is currently at the directory `from`.
  * Requires root. On Linux 6.5 and later the underlying directory is never exposed, so no process
  * can accidentally write files that the new mount would hide; older kernels expose it briefly.

@@ -76,14 +76,15 @@ passes "quorumfs mounts when it is called with the arguments of mount.fuse" "$QU
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 passes "umount keeps a mount point that the user created" test -d "$mnt"
 
-mount_it -o "store=$store"
-kill_it
-mount_it -o "store=$store,auto_unmount"
-# libfuse's helper gives up if it looks before the kernel has ended the connection, so it is held until then.
-helper=$(pgrep -f "^[^ ]*fusermount3 .*$mnt\$")
-kill -STOP "$helper"
-kill_it
-within 60 not ls "$mnt" 2>/dev/null
-kill -CONT "$helper"
-passes "auto_unmount removes a mount that has replaced a dead one" within 60 not is_mounted
+if needs_root "mount warns that auto_unmount has no effect if it replaces a dead mount"; then
+  mount_it -o "store=$store"
+  kill_it
+  mount_it -q -o "store=$store,auto_unmount" 2>"$work/warning"
+  has "$(cat "$work/warning")" "auto_unmount has no effect" \
+    "mount warns that auto_unmount has no effect if it replaces a dead mount"
+  "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+  mount_it -q -o "store=$store,auto_unmount" 2>"$work/warning"
+  is "$(cat "$work/warning")" "" "the next mount needs no warning"
+  "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+fi
 finish
