@@ -1,6 +1,7 @@
 /* remount.c - saves and recalls the options of a mount. See remount.h. */
 #include "fs/daemon/remount.h"
 
+#include "cluster/units.h"
 #include "fs/util/shell.h"
 #include "storage/os/checked_file.h"
 #include "storage/os/plain_file.h"
@@ -70,10 +71,18 @@ static char **read_items(const char *store) {
 char *qfs_remount_limits(const char *store) {
   g_auto(GStrv) items = read_items(store);
   GString *limits = g_string_new(NULL);
-  for (char **item = items; *item != NULL; item++)
-    if (g_regex_match_simple("^(size|history|timeout|tombstone_grace)=[\\w.]+$", *item, G_REGEX_RAW,
-                             0))
-      g_string_append_printf(limits, "%s%s", limits->len > 0 ? "," : "", *item);
+  for (char **item = items; *item != NULL; item++) {
+    if (!g_regex_match_simple("^(size|history|timeout|tombstone_grace)=[\\w.]+$", *item,
+                              G_REGEX_RAW, 0))
+      continue;
+    /* Version 0.6 saved durations without a unit. */
+    const QfsUnit unit = g_str_has_prefix(*item, "size=")      ? QFS_UNIT_BYTES
+                         : g_str_has_prefix(*item, "timeout=") ? QFS_UNIT_MILLISECONDS
+                                                               : QFS_UNIT_SECONDS;
+    g_autofree char *name = qfs_options_name_of(*item),
+                    *value = qfs_unit_complete(unit, *item + strlen(name) + 1);
+    g_string_append_printf(limits, "%s%s=%s", limits->len > 0 ? "," : "", name, value);
+  }
   return g_string_free(limits, FALSE);
 }
 

@@ -72,8 +72,13 @@ down "$b"
 remembered=$(cat "$b.store/options")
 copy_through "$(options_of "$work/middle")"
 copy_through "$(etcd_options),prefix=/middle,timeout=60000ms"
+has "$("$QUORUMFS" copy -q "$b.store" "$(etcd_options),prefix=/warned,timeout=60000ms" 2>&1)" \
+  "mount the store with compact=0" "the remedy for compaction does not name copy's temporary mount"
 is "$(ls -A "$TMPDIR")" "" "copy leaves no temporary mount or directory behind"
 is "$(cat "$b.store/options")" "$remembered" "copy does not change the saved mount options of a store"
+printf history=604800,tombstone_grace=86400,timeout=60000 >"$b.store/options"
+is "$(copy -q "$b.store" "$(options_of "$work/middle")")" "" "copy accepts the durations that 0.6 saved without a unit"
+echo "$remembered" >"$b.store/options"
 up "$b" ro
 has "$(copy "$b" "$a")" " 0 failed" "a read-only mount can be the source of a copy"
 fails_with 1 "Read-only" "a read-only mount cannot be the target of a copy" "$QUORUMFS" copy "$a" "$b"
