@@ -24,5 +24,14 @@ for delay in 1.3 2.3; do
   passes "the host recovers after $delay s" within 60 ls "$b/d"
   is "$(cat "$a/moved-$delay/f")" "old $delay" "an append does not reach the moved file after $delay s"
 done
+
+# A working directory, like a bind mount, is reached without a lookup, so no later lookup verifies its name.
+cd "$b/d" && kill -STOP "$relay" || exit 1
+within 60 not ls "$b" >/dev/null 2>&1
+passes "a stat of a working directory's name fails during the outage" not stat "$b/d"
+kill -CONT "$relay"
+within 60 touch "$b/probe" || exit 1
+is "$(cat f 2>&1)" new "that directory works as soon as the host has recovered"
+cd / || exit 1
 unmount_host b
 finish
