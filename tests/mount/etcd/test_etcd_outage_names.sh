@@ -33,5 +33,31 @@ kill -CONT "$relay"
 within 60 touch "$b/probe" || exit 1
 is "$(cat f 2>&1)" new "that directory works as soon as the host has recovered"
 cd / || exit 1
+
+# overlayfs goes on after an error when it asks whether a directory is opaque, so one refusal does not end its call.
+for delay in 1.4 2.4; do
+  needs_root "an overlay shows no hidden file after $delay s" || continue
+  d=opaque-$delay
+  mkdir -p "$a/$d" "$work/low/$d" "$work/merged" && echo hidden >"$work/low/$d/f" &&
+    python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.overlay.opaque", b"y")' "$a/$d" &&
+    within 60 ls "$b/$d" && mount -t overlay overlay -o "userxattr,lowerdir=$b:$work/low" "$work/merged" || exit 1
+  kill -STOP "$relay"
+  within 60 not ls "$b"
+  (sleep "$delay" && kill -CONT "$relay") &
+  is "$(cat "$work/merged/$d/f" 2>/dev/null)" "" "an overlay shows no hidden file after $delay s"
+  wait $!
+  umount "$work/merged"
+done
+
+echo old >"$a/f" && python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.moved", b"1")' "$a/f" &&
+  within 60 cat "$b/f" || exit 1
+kill -STOP "$relay"
+mv "$a/f" "$a/moved" && echo new >"$a/f" && within 60 not ls "$b" || exit 1
+sleep 0.3
+(sleep 1.5 && kill -CONT "$relay") &
+is "$(python3 -c 'import os, sys; print(*os.listxattr(sys.argv[1]))' "$b/f" 2>/dev/null | grep -c user.moved)" 0 \
+  "listxattr does not reach the moved file"
+wait $!
+within 60 ls "$b" || exit 1
 unmount_host b
 finish
