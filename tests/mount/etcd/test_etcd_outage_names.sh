@@ -49,15 +49,17 @@ for delay in 1.4 2.4; do
   umount "$work/merged"
 done
 
-echo old >"$a/f" && python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.moved", b"1")' "$a/f" &&
-  within 60 cat "$b/f" || exit 1
-kill -STOP "$relay"
-mv "$a/f" "$a/moved" && echo new >"$a/f" && within 60 not ls "$b" || exit 1
-sleep 0.3
-(sleep 1.5 && kill -CONT "$relay") &
-is "$(python3 -c 'import os, sys; print(*os.listxattr(sys.argv[1]))' "$b/f" 2>/dev/null | grep -c user.moved)" 0 \
-  "listxattr does not reach the moved file"
-wait $!
+for delay in 1.5 2.5; do
+  f=file-$delay
+  echo old >"$a/$f" && python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.moved", b"1")' "$a/$f" &&
+    within 60 cat "$b/$f" || exit 1
+  kill -STOP "$relay"
+  mv "$a/$f" "$a/moved-$f" && echo new >"$a/$f" && within 60 not ls "$b" || exit 1
+  (sleep "$delay" && kill -CONT "$relay") &
+  names=$(python3 -c 'import os, sys; print(*os.listxattr(sys.argv[1]))' "$b/$f" 2>/dev/null)
+  is "$names" "" "listxattr does not reach the moved file after $delay s"
+  wait $!
+done
 within 60 ls "$b" || exit 1
 unmount_host b
 finish
