@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# lint.sh - checks the formatting of all C and Python files and the line length of all scripts, and runs clang-tidy on
-# the product and shellcheck on the shell scripts. The output is TAP; this is the test `lint` of `tests/run.sh --full`.
+# lint.sh - checks the formatting of all C and Python files and the line length of all scripts. It runs clang-tidy on
+# the C files, shellcheck on the shell scripts, flake8 on the Python files, and mypy on those outside tests/, except for
+# the files in tests/lib/lint_exempt.txt. The output is TAP; this is the test `lint` of `tests/run.sh --full`.
 # It needs a finished build in build/ or $QUORUMFS_BUILD_DIR.
 #
 # lint.sh --format - formats all C and Python files in place.
@@ -22,7 +23,19 @@ columns=120
 
 format_c() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
 
-python_files() { find fs tests -type f \( -name '*.py' -o -path 'tests/lib/bin/*' -o -name quorumfs-extract \); }
+python_files() {
+  find cluster fs storage tests -type f \( -name '*.py' -o -path 'tests/lib/bin/*' -o -name quorumfs-extract \)
+}
+
+without_exempt() { grep -vxFf tests/lib/lint_exempt.txt; }
+
+# Black puts spaces around the colon of a slice (E203), and an operator at the start of a line (W503).
+run_flake8() { python_files | without_exempt | xargs -r flake8 --max-line-length "$columns" --extend-ignore E203,W503; }
+
+run_mypy() { python_files | without_exempt | grep -v ^tests/ | xargs -r -n 1 mypy --strict --cache-dir "$work/mypy"; }
+
+# A stale line would exempt a new file of the same name.
+check_exemptions() { grep -v '^#' tests/lib/lint_exempt.txt | xargs ls >/dev/null; }
 
 # Debian 12 and 13 have different versions of Black. In the rare case that they disagree, simplify the statement.
 format_python() { python_files | xargs black --quiet --line-length "$columns" "$@"; }
@@ -59,17 +72,30 @@ check_scripts() {
   (cd "$work" && find tests/mount -name '*.sh' | run_shellcheck)
 }
 
-# The tests compile many of the product's files a second time. Their commands are left out, so that
-# each file is checked once. clang cannot read the precompiled header, which would also hide a missing include.
-check_product() {
+# The tests compile many files a second time. Those commands are left out, so that each file is checked once. clang
+# cannot read the precompiled header, which would also hide a missing include.
+list_compile_commands() {
   build_has_modules "$build" etcd metrics || { echo "$build lacks a module; run tests/run.sh --full lint" && return 1; }
-  jq 'map(select((.output | startswith("tests/") | not) and (.file | test("(^|/)\\.\\./|^/"))) |
-    .command |= sub(" -fpch-preprocess -include [^ ]*"; ""))' \
-    "$build/compile_commands.json" >"$work/compile_commands.json" || return
-  find cluster fs storage -name '*.c' -print0 |
-    xargs -0 -n 10 -P "$(nproc)" "clang-tidy-$llvm_version" -p "$work" --quiet 2>&1 |
+  jq 'map(select(.file | test("(^|/)\\.\\./|^/")) | .command |= sub(" -fpch-preprocess -include [^ ]*"; "")) |
+    group_by(.file) | map(min_by(.output | startswith("tests/")))' \
+    "$build/compile_commands.json" >"$work/compile_commands.json"
+}
+
+# run_clang_tidy OPTION...: checks the files that standard input names.
+run_clang_tidy() {
+  list_compile_commands || return
+  xargs -r -n 10 -P "$(nproc)" "clang-tidy-$llvm_version" -p "$work" --quiet "$@" 2>&1 |
     sed -E '/^[0-9]+ warnings? generated|\] Processing file /d'
-  return "${PIPESTATUS[1]}"
+  return "${PIPESTATUS[0]}"
+}
+
+check_product() { find cluster fs storage -name '*.c' | run_clang_tidy; }
+
+# A new test is not blamed for the exempt headers that it includes.
+check_tests() {
+  local headers
+  headers=$(find tests -name '*.h' | without_exempt | paste -sd '|')
+  find tests -name '*.c' | without_exempt | run_clang_tidy --header-filter="(^|/)($headers)$"
 }
 
 # check NAME COMMAND...
@@ -97,6 +123,10 @@ check "the C files are formatted (tests/lint.sh --format formats them)" format_c
 check "the Python files are formatted (likewise)" format_python --check --diff
 check "the scripts keep to $columns columns" check_line_length
 check "shellcheck accepts the scripts" check_scripts
+check "flake8 accepts the Python files" run_flake8
+check "mypy accepts the Python files outside tests/" run_mypy
 check "clang-tidy accepts the product" check_product
+check "clang-tidy accepts the tests" check_tests
+check "every exempt file exists" check_exemptions
 echo "1..$points"
 exit "$status"

@@ -75,6 +75,8 @@ llvm         libclang-rt-$llvm_version-dev has_sanitizer_runtime
 llvm         clang-format-$llvm_version has_command clang-format-$llvm_version
 llvm         clang-tidy-$llvm_version   has_command clang-tidy-$llvm_version
 llvm         black                has_command black
+llvm         flake8               has_command flake8
+llvm         mypy                 has_command mypy
 llvm         shellcheck           has_command shellcheck
 system       bindfs               has_command bindfs
 system       btrfs-progs          has_command mkfs.btrfs

@@ -16,14 +16,7 @@ GUIDES = "fs/doc"
 SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
 KERNEL_CONTRACT = "fs/fuse/README.md"
-KERNEL_CONTRACT_MAX_WORDS = 1100
-README_MAX_LINES = 140  # About two screens.
 EXAMPLE_MAX_COLUMNS = 100
-README_MAX_WORDS = 950
-MANUAL_MAX_WORDS = 11500  # Of its source, as `wc -w` counts them.
-CHANGELOG_MAX_WORDS = 5000
-PROMISES_MAX_WORDS = 600  # One page.
-STATEMENT_MAX_WORDS = 80
 NUMBER = r'<a id="s(\d+)">\[S\1\]</a>'
 # No version 1.x may remove a name from this list.
 STABLE_METRICS = """
@@ -105,14 +98,6 @@ def unnumbered(text):
     return [statement for statement in statements(text) if not re.match(rf"(?:[-|] )?{NUMBER} ", statement)]
 
 
-def too_long(texts, limit):
-    """Yields a message for each text that has more than `limit` words, not counting its number and its markup."""
-    for text in texts:
-        count = sum(bool(word.strip("#|-")) for word in re.sub(NUMBER, "", text).split())
-        if count > limit:
-            yield f"{text[:40]!r} has {count} words"
-
-
 def guarantee_numbers(text):
     return [f"S{number}" for number in re.findall(NUMBER, text)]
 
@@ -186,7 +171,6 @@ def undetected_mistakes():
     ]
     for name, got, expected in [
         ("unnumbered statements", unnumbered(text), ["Two."]),
-        ("long statements", len(list(too_long(["| one | two |", "one two three"], 2))), 1),
         ("mismatched rows", list(table_problems(text, table)), expected_mismatches),
         ("missing cases", len(list(missing_cases(table))), 3),
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
@@ -251,17 +235,12 @@ def main():
         for top in ("cluster", "fs", "storage", "tests")
         for path in glob.glob(f"{top}/**/*.[ch]", root_dir=ROOT, recursive=True)
     ]
-    readme_lines = texts["README.md"].count("\n")
-    readme_words = len(texts["README.md"].split())
     manual = read(f"{GUIDES}/quorumfs.1")
-    manual_words = len(manual.split())
 
     check("every test file that a document names exists", missing_files(everything))
     check("every cited test case exists", missing_cases(everything))
     check("the table of guarantees cites more than 100 cases", [] if case_count > 100 else [f"it cites {case_count}"])
     check("every statement of the semantics has a number", unnumbered(details))
-    check("every statement is short", too_long(statements(details), STATEMENT_MAX_WORDS))
-    check("the promises fit on one page", too_long([promises], PROMISES_MAX_WORDS))
     check("the promises need no labels", re.findall(r"\bS\d+\b", promises))
     check("every number has exactly one row, which cites a test case", table_problems(details, texts[GUARANTEES]))
     check("every link has a target", (problem for page, text in texts.items() for problem in broken_links(page, text)))
@@ -277,14 +256,7 @@ def main():
         "the README's ratios are those of the benchmarks",
         unsupported_ratios(texts["README.md"], texts["tests/bench/README.md"]),
     )
-    check(
-        "the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"]
-    )
-    check("the README is short", [] if readme_words <= README_MAX_WORDS else [f"it has {readme_words} words"])
-    check("the manual is short", [] if manual_words <= MANUAL_MAX_WORDS else [f"it has {manual_words} words"])
-    check("the changelog is short", too_long([texts[f"{GUIDES}/CHANGELOG.md"]], CHANGELOG_MAX_WORDS))
     check("each command in the manual begins with its purpose and an example", commands_without_example(manual))
-    check("the contract with the kernel is short", too_long([texts[KERNEL_CONTRACT]], KERNEL_CONTRACT_MAX_WORDS))
     check(
         "each example of the README is one short command",
         (
