@@ -99,7 +99,6 @@ typedef struct {
   gboolean is_queued; /* The call is in inode->openers (overwrite_hold.h); protected by fs->lock. */
   gint64 wake_us;     /* The latest time for which the queued call has set a timer, or 0. */
   gboolean has_truncated;      /* The file has been truncated, and O_TRUNC removed from `fi`. */
-  gboolean has_lost_name;      /* A change that timed out has taken one of the file's names. */
   gboolean is_program_checked; /* The call has submitted its QFS_REQUEST_PROGRAM. */
   guint64 program; /* The number of the file that it has announced as a running program, or 0. */
 } QfsOpenCall;

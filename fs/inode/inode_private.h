@@ -6,9 +6,6 @@
 /* "Under lock" refers to fs->lock. */
 struct QfsInodeState {
   GHashTable *by_key; /* Under lock: maps a key to the QfsInode that currently has that name. */
-  /* Under lock: the set of keys with a change that has timed out and that no open has waited for. An
-   * inode cannot record this, because the kernel forgets a name after a timeout. */
-  GHashTable *timed_out_keys;
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;

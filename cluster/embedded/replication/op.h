@@ -37,6 +37,8 @@ struct QfsOp {
   QfsOpStep step;
   QfsOpStep on_release; /* Releases the operation's resources other than key locks. May be NULL. */
   gboolean sent; /* A message was sent to a node, so the outcome after a timeout is unknown. */
+  gboolean is_released; /* qfs_op_release has run, so the outcome is known. */
+  gboolean is_in_doubt; /* The operation counts in the `doubts` of its keys. */
   /* The request was answered before anything was sent, and the operation must not continue. */
   gboolean dead;
   /* The operation waits in the queue c->stalled and is retried after the next event. */
@@ -105,6 +107,11 @@ void qfs_op_park(QfsCoordinator *c, QfsOp *op);
 void qfs_op_park_behind_others(QfsCoordinator *c, QfsOp *op);
 /* Calls the step function of a waiting operation. */
 void qfs_op_resume(QfsCoordinator *c, QfsOp *op);
+/* Returns TRUE if the read `op` may look at `key`, or list it if `is_listing` is set. While a change that
+ * has timed out may still take effect there, the read would show a state that its caller takes for final.
+ * It is then parked, or fails with QFS_NO_QUORUM. It proceeds if writes lack disk space, because only a
+ * removal can end that wait. */
+gboolean qfs_op_require_outcome(QfsCoordinator *c, QfsOp *op, const char *key, gboolean is_listing);
 void qfs_ops_resume(QfsCoordinator *c); /* Resumes all operations that qfs_op_park has suspended. */
 
 /* ---- Deadlines ---- */

@@ -47,7 +47,6 @@ class Pending(typing.NamedTuple):
     position: int
     effect: tuple
     subjects: frozenset
-    name_lingers: bool  # S66: "a call through that name can still reach the moved or removed file".
 
 
 class Impossible(Exception):
@@ -207,8 +206,8 @@ def subjects_of(state, effect):
     return frozenset(entries_in(effect) or [("mode" if name == "chmod" else "data", first)])
 
 
-def with_pending(state, number, effects, name_lingers=False):
-    added = {Pending(number, i, effect, subjects_of(state, effect), name_lingers) for i, effect in enumerate(effects)}
+def with_pending(state, number, effects):
+    added = {Pending(number, i, effect, subjects_of(state, effect)) for i, effect in enumerate(effects)}
     return state.copy(pending=state.pending | added)
 
 
@@ -272,15 +271,14 @@ def after_failure(state, number, call):
     elif call.kind in (">", ">>", "w+") and call.result != "killed":
         effects.pop()  # The client has not tried to write.
     if call.result in UNCERTAIN:
-        name_lingers = call.is_embedded and call.result == "ETIMEDOUT" and call.kind in ("mv", "rm", "delete")
-        yield with_pending(state, number, effects, name_lingers)
+        yield with_pending(state, number, effects)
     elif call.result in REFUSED:
         # Only the last step was refused. A truncation (S53), or a directory that `put` has made, may remain.
         yield with_pending(state, number, effects[:-1] if call.has_opened or call.kind == "put" else [])
     elif not call.has_opened and state.after(effects[:1])[1] == call.result:
         yield state
     elif call.result == "ENOENT" and not call.has_opened:
-        # As on ext4, a rename can replace the directory after its lookup. S66: the call reaches the removed one.
+        # As on ext4, a rename can replace the directory after its lookup.
         directories = {directory for effect in effects[:1] for directory, _ in entries_in(effect)} - {ROOT, None}
         # Like `mkdir -p` and `>` on ext4, a put also fails if its directory is moved away in between.
         had_parent = call.kind == "put" and state.entry(call.target)[0]
@@ -304,8 +302,6 @@ def after_success(state, number, call):
     elif call.kind == "mv" and state.find(call.target) == state.find(call.argument):
         subjects.clear()  # A rename between two links of a file does nothing.
     overtaken = {late for late in later.pending if late.subjects & subjects}
-    if call.kind == "truncate":  # Only this call gets the exception, because S66 also advises to write the file again.
-        overtaken = {late for late in overtaken if not late.name_lingers}
     yield later.copy(pending=later.pending - overtaken)
 
 

@@ -216,6 +216,29 @@ static void test_cache_follows_a_view_change(void) {
   harness_free(harness);
 }
 
+static void test_waits_for_a_removal_that_timed_out(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  g_autofree char *other_dir = qfs_dir_text(harness_number("dir"));
+  harness_wait_idle(harness, qfs_node_set_all(3));
+  g_assert_cmpuint(count_after(harness, "", NULL), ==, 2);
+  for (guint node = 1; node <= 3; node++)
+    harness_drop_requests(harness, node, HARNESS_ALL);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_UNKNOWN);
+  for (guint node = 1; node <= 3; node++) {
+    harness_drop_requests(harness, node, 0);
+    harness_slow_down(harness, node, HARNESS_TYPE(APPLY), HARNESS_SECOND);
+  }
+  harness_run(harness, HARNESS_SECOND / 2);
+  /* Only the directory of the removed name has to wait. */
+  const gint64 before_us = harness->now_us;
+  g_assert_cmpuint(count_after(harness, other_dir, NULL), ==, 0);
+  g_assert_cmpint(harness->now_us - before_us, <, HARNESS_SECOND / 10);
+  g_assert_cmpuint(count_after(harness, "", NULL), ==, 1);
+  harness_free(harness);
+}
+
 void add_listing_scenarios(void) {
   harness_add("/listing/cache/reads-no-node-after-churn-in-a-new-directory",
               test_cache_reads_no_node_after_churn_in_a_new_directory);
@@ -232,4 +255,6 @@ void add_listing_scenarios(void) {
               test_rmdir_succeeds_with_many_tombstones);
   harness_add("/listing/succeeds-with-many-tombstones", test_succeeds_with_many_tombstones);
   harness_add("/listing/times-out-if-nodes-do-not-respond", test_times_out_if_nodes_do_not_respond);
+  harness_add("/listing/waits-for-a-removal-that-timed-out",
+              test_waits_for_a_removal_that_timed_out);
 }
