@@ -23,6 +23,7 @@
 struct QfsPageMap {
   char *database;       /* The key in `shared_maps`, or NULL. */
   guint refs;           /* Protected by shared_lock. */
+  gint has_writer;      /* Atomic. */
   pthread_mutex_t lock; /* The writer holds it to change `bytes`, and other threads to read them. */
   GArray *bytes;        /* The content of the file. */
   GArray *is_saved;     /* One byte for each block of `bytes`. */
@@ -89,6 +90,12 @@ void qfs_page_map_release(QfsPageMap *map) {
   pthread_mutex_destroy(&map->lock);
   g_free(map->database);
   g_free(map);
+}
+
+QfsPageMap *qfs_page_map_claim(const char *path) {
+  g_autoptr(QfsPageMap) map = qfs_page_map_get(path);
+  return g_atomic_int_compare_and_exchange(&map->has_writer, FALSE, TRUE) ? g_steal_pointer(&map)
+                                                                          : NULL;
 }
 
 /* ---- The file ---- */
@@ -182,6 +189,7 @@ void qfs_page_map_stop(QfsPageMap *map) {
   g_clear_pointer(&map->file, qfs_side_file_close);
   g_clear_pointer(&map->path, g_free);
   qfs_page_map_clear(map);
+  g_atomic_int_set(&map->has_writer, FALSE);
 }
 
 /* ---- Pages and commits ---- */

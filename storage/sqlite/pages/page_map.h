@@ -39,6 +39,9 @@ typedef struct {
 /* Returns the shared map of the database at `path`, or a private map if `path` is NULL. A map is empty
  * at first, and then accepts every page. */
 QfsPageMap *qfs_page_map_get(const char *path);
+/* Returns the shared map to the database's writer, whose claim lasts until qfs_page_map_stop. Returns
+ * NULL if the file has a writer already, which may have opened it under another name. */
+QfsPageMap *qfs_page_map_claim(const char *path);
 void qfs_page_map_release(QfsPageMap *map); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsPageMap, qfs_page_map_release)
 
@@ -54,7 +57,7 @@ void qfs_page_map_clear(QfsPageMap *map);
 /* Makes checkpoints save the map next to the database at `path`, whose last commit has this number.
  * If the map has been cleared, the next commit makes sure that the saved one never fits again. */
 void qfs_page_map_start(QfsPageMap *map, const char *path, guint64 last_commit);
-/* Saves the entries of a partial checkpoint, stops saving and clears the map. */
+/* Saves the entries of a partial checkpoint, stops saving, clears the map and ends a claim. */
 void qfs_page_map_stop(QfsPageMap *map);
 
 /* Returns FALSE if the sealed `page` is not the version that was written last. Accepts a NULL map. */

@@ -18,6 +18,9 @@
  * names have certainly been destroyed, each directory that may have lost a file gets a placeholder named
  * QFS_LOST_FILES_NAME instead. If there are many such directories, only the root gets one.
  *
+ * A missing chunk file may only have been left out of a restore, but a salvage gives its data up for
+ * good. The salvage therefore fails if the store may have no other copy. An empty file is accepted.
+ *
  * No other node can supply the node's metadata, so it is stored twice in the database (schema.c)
  * and twice in a file of its own (meta_pages.h). The newest valid copy is used.
  *
@@ -41,6 +44,7 @@ typedef struct {
   /* Returns TRUE if the node with this metadata stores the row with this hash and sequence number. */
   gboolean (*is_replica)(const QfsNodeMeta *meta, guint64 hash, guint64 seq);
   QfsNodeSet evicted; /* These nodes are neither read nor awaited, and never wait themselves. */
+  gboolean is_needed; /* The store cannot do without the node that is being salvaged. */
 } QfsSalvagePeers;
 
 typedef struct {
@@ -70,10 +74,12 @@ typedef struct {
  * 0 if the database cannot be read, and `available` is G_MAXUINT64 if it is unknown. */
 QfsSalvageSpace qfs_salvage_measure(const char *dir);
 
-/* Rewrites the database in `dir`. If `peers` is NULL, its rows must match their sums. *out_report
- * must be zeroed, unless it is NULL. A failure loses nothing. Either the replica is unchanged,
- * or only the last step has failed, which moves the complete new database into the place of the
- * deleted one; the next opening or salvage then finishes that step. The error is:
+/* Rewrites the database in `dir`. If `peers` is NULL, its rows must match their sums, and its chunk file
+ * must not be missing. *out_report must be zeroed, unless it is NULL.
+ *
+ * A failure loses nothing. Either the replica is unchanged, or only the last step has failed, which moves
+ * the complete new database into the place of the deleted one; the next opening or salvage then finishes
+ * that step. The error is:
  *
  * - QFS_REPLICA_ERROR_CORRUPT if the replica must be rebuilt from the other nodes, because its
  *   metadata or an intent is lost, or the names of some chunks are unknown;

@@ -53,4 +53,17 @@ unmount_store
 store=$work/outside mount_store
 is "$(ask check)" ok "everything that was synced is there after a remount"
 passes "a scrub finds no loss" "$QUORUMFS" scrub "$mnt"
+
+# SQLite reports a failed read as a malformed database. After a remount, the nodes must read these values from the disk.
+mkdir "$mnt/unread" && head -c 3200000 /dev/urandom | split -b 16000 - "$mnt/unread/" && unmount_store || exit 1
+: >"$work/log"
+store=$work/outside mount_store && within 60 is_durable && sync -f "$disk" || exit 1
+ask unplug >/dev/null
+passes "reads fail while the disk is away" not cat "$mnt"/unread/{a..g}{a..e}
+passes "the nodes take that for corruption" grep -q "is repairing its replica" "$work/log"
+umount --lazy "$disk"
+within 60 have_all_failed && attach_device && mount "$device" "$disk" || exit 1
+passes "the store recovers from an outage during reads" "$QUORUMFS" status --wait 2m "$mnt"
+is "$(cat "$mnt"/unread/* | wc -c)" 3200000 "all values are readable again"
+is "$(grep -c "rewrote its database" "$work/log")" 0 "no intact database was salvaged"
 finish

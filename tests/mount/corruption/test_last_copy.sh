@@ -26,7 +26,7 @@ follow_remedy() { bash -c "$(remedies | sed -n "s/.*$1.* with: //p" | grep . || 
 
 # Each kind of damage has a function that causes it in a node's directory, and one that undoes it. The second also gets
 # a copy of the directory from before the damage.
-damages=(corrupt_redo_log lost_metadata symbolic_link missing_database)
+damages=(corrupt_redo_log lost_metadata symbolic_link missing_database missing_chunk_file)
 
 cause_corrupt_redo_log() {
   for log in "$1"/replica.db-{redo,mirror}; do printf XXXX | dd of="$log" bs=1 seek=20 conv=notrunc status=none; done
@@ -41,6 +41,9 @@ undo_symbolic_link() { rm "$1/replica.db" && mv "$work/${1##*/}.db" "$1/replica.
 
 cause_missing_database() { rm "$1/replica.db"; }
 undo_missing_database() { cp "$2/replica.db" "$1"; }
+
+cause_missing_chunk_file() { rm "$1/replica.db-data"; }
+undo_missing_chunk_file() { cp "$2/replica.db-data" "$1"; }
 
 cause() { for node in "${@:2}"; do "cause_$1" "$store/node-$node" || exit 1; done; } # DAMAGE NODE...
 undo() { for node in "${@:2}"; do "undo_$1" "$store/node-$node" "$work/crashed/node-$node" || exit 1; done; }
@@ -165,6 +168,42 @@ unmount_store
 undo symbolic_link 2
 mount_store || exit 1
 passes "that remedy brings all files back" has_all_files
+unmount_store
+
+# The chunk files of the other nodes are no substitute if each value has one replica.
+rm -r "$store"
+mount_store nodes=2,replicas=1 && fill || exit 1
+for i in {1..20}; do cp "$work/large" "$mnt/large-$i"; done
+unmount_store
+save single
+cause missing_chunk_file 2
+mount_store || exit 1
+passes "a node that lacks the only copy of some chunks fails" within 60 are_kept 2
+unmount_store
+cp "$work/single/node-2/replica.db-data" "$store/node-2"
+mount_store || exit 1
+has_all_copies() { for i in {1..20}; do cmp "$work/large" "$mnt/large-$i" || return; done; }
+passes "all large values are served once the chunk file is back" has_all_copies
+unmount_store
+cause missing_chunk_file 2
+: >"$store/node-2/replica.db-data"
+mount_store || exit 1
+passes "an empty chunk file gives them up, and the small files are served" within 60 read_all synced
+unmount_store
+
+# One node of two is no majority, so the store never gets to spare the other.
+rm -r "$store"
+mount_store nodes=2 && fill && unmount_store || exit 1
+cause missing_chunk_file 1
+mount_store || exit 1
+passes "one node of two gets its chunks back from the other" within 60 are_up 1 2
+unmount_store
+cause missing_database 1
+mount_store || exit 1
+passes "one node of two fails without its database" within 60 are_kept 1
+is "$(remedies | grep -c 'a rebuild begins')" 0 "status promises no rebuild"
+passes "the remedy replaces the node" follow_remedy "permanently lost"
+passes "all files are served after the replacement" within 60 has_all_files
 unmount_store
 
 # Neither a new store nor a move deletes a chunk file that has been separated from its database.

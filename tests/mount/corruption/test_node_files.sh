@@ -53,4 +53,15 @@ passes "status says how to separate joined lock files" within 60 advises_a_copy
 unmount_store
 mv "$store" "$work/joined" && cp -a --no-preserve=links "$work/joined" "$store"
 survives "the joined files were separated"
+
+restore closed
+ln -f "$store/node-3/replica.db" "$store/node-1/replica.db"
+mount_store || exit 1
+passes "status says how to separate a database file that two nodes share" within 60 advises_a_copy
+passes "the node that owns the file is up" within 60 is_up 3
+read_all value
+is $? 0 "the other nodes serve all files"
+unmount_store
+mv "$store" "$work/linked" && cp -a --no-preserve=links "$work/linked" "$store"
+survives "the shared database was separated"
 finish

@@ -638,10 +638,11 @@ static void test_salvage_takes_lost_names_from_other_nodes(void) {
   char *const dirs[] = {disk.dir, other.dir, NULL}, *const in_outage[] = {
                                                         disk.dir, (char *)"/nonexistent", NULL};
   QfsSalvageReport report = {0};
-  g_assert_false(qfs_replica_salvage(disk.dir, 1, &(QfsSalvagePeers){in_outage, is_replica, 0},
-                                     &report, NULL));
+  g_assert_false(qfs_replica_salvage(
+      disk.dir, 1, &(QfsSalvagePeers){in_outage, is_replica, 0, FALSE}, &report, NULL));
   g_assert_cmpuint(report.awaited, ==, 2);
-  assert_salvage_leaves_placeholder(&disk, &(QfsSalvagePeers){dirs, is_replica, 0}, "key300");
+  assert_salvage_leaves_placeholder(&disk, &(QfsSalvagePeers){dirs, is_replica, 0, FALSE},
+                                    "key300");
   disk_end(&disk);
   disk_end(&other);
 }

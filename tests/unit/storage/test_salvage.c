@@ -382,7 +382,8 @@ static void each_page_is_salvaged(Fixture *f, gconstpointer data) {
   const guint n = damage == SWAP ? 2 : 1;
   Fixture peer; /* Two pages can have both copies of a sequence number. */
   start_peer(&peer);
-  const QfsSalvagePeers peers = {(char *[]){(char *)"/nonexistent", peer.dir, NULL}, is_replica, 1};
+  const QfsSalvagePeers peers = {(char *[]){(char *)"/nonexistent", peer.dir, NULL}, is_replica, 1,
+                                 FALSE};
   for (guint first = 1, last = n; last <= sample.image.pages; first++, last++) {
     g_autofree guint8 *bytes = copy_sample();
     g_autoptr(GError) error = NULL;
@@ -848,7 +849,7 @@ static QfsNodeSet salvage_beside(Fixture *f, const char *peer_dir, QfsNodeSet ev
   char *const dirs[] = {(char *)"/nonexistent", (char *)peer_dir, f->dir, NULL};
   g_autoptr(GError) error = NULL;
   QfsSalvageReport report = {0};
-  if (try_salvage(f, &(QfsSalvagePeers){dirs, is_replica, evicted}, &report, &error))
+  if (try_salvage(f, &(QfsSalvagePeers){dirs, is_replica, evicted, FALSE}, &report, &error))
     return 0;
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
   g_assert_cmpuint(report.awaited, !=, 0);
@@ -963,7 +964,8 @@ static void unfinished_write_never_survives_its_chunks(Fixture *f, gconstpointer
   zero_trees(image.bytes, CHUNK_TREES);
   write_file(&left, "replica.db", image.bytes, (gsize)image.pages * PAGE);
   g_free(image.bytes);
-  const QfsSalvagePeers peers = {(char *[]){(char *)"/nonexistent", peer.dir, NULL}, is_replica, 1};
+  const QfsSalvagePeers peers = {(char *[]){(char *)"/nonexistent", peer.dir, NULL}, is_replica, 1,
+                                 FALSE};
   g_assert_false(try_salvage(&left, &peers, NULL, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   put_text(peer.replica, "logged", 401, 401, "x");
@@ -1032,7 +1034,7 @@ static void lost_names_are_reported(Fixture *f, gconstpointer data) {
   install_without(f, CHUNK_TREES);
   g_clear_error(&error);
   g_assert_false(
-      try_salvage(f, &(QfsSalvagePeers){(char *[]){NULL}, is_replica, 1 | 2}, NULL, &error));
+      try_salvage(f, &(QfsSalvagePeers){(char *[]){NULL}, is_replica, 1 | 2, FALSE}, NULL, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   g_assert_nonnull(strstr(error->message, "the names of some chunks are lost"));
 }
