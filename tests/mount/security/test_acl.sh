@@ -48,6 +48,12 @@ is "$(stat -c %a f)$(getfattr -d -m - f)" 751 "an ACL that the mode can express 
 
 # Test default ACLs.
 mkdir d
+passes "removing a default ACL that does not exist succeeds" setfattr -x system.posix_acl_default d
+passes "removing an access ACL that does not exist succeeds" setfattr -x system.posix_acl_access d
+passes "setting an empty default ACL succeeds" setfattr -n system.posix_acl_default -v 0x02000000 d
+is "$(getfattr -d -m - d)" "" "an empty default ACL is not stored"
+fails_with 1 "Operation not permitted" "only the owner can remove an ACL that does not exist" \
+  as 1001 setfattr -x system.posix_acl_default d
 setfacl -m d:u:1001:rwx,d:g::rx,d:o::- d
 is "$(acl d | tr ' ' '\n' | grep -c ^default)" 5 "a directory can have a default ACL"
 (umask 077 && echo x >d/file && mkdir d/sub && : >d/empty && ln -s file d/link && mkfifo d/fifo)
