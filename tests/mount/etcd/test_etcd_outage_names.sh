@@ -60,6 +60,26 @@ for delay in 1.5 2.5; do
   is "$names" "" "listxattr does not reach the moved file after $delay s"
   wait $!
 done
+
+# The kernel checks no permission before it asks for these attributes.
+attributes=(trusted.label security.label security.capability)
+if needs_root "getxattr does not reach a moved file"; then
+  for name in "${attributes[@]}"; do # The value is a valid set of capabilities.
+    : >"$a/$name" && setfattr -n "$name" -v 0x0000000200200000000000000000000000000000 "$a/$name" &&
+      within 60 getfattr -n "$name" "$b/$name" || exit 1
+  done
+  kill -STOP "$relay"
+  for name in "${attributes[@]}"; do mv "$a/$name" "$a/moved-$name" && : >"$a/$name" || exit 1; done
+  within 60 not ls "$b" || exit 1
+  (sleep 1.5 && kill -CONT "$relay") &
+  readers=($!)
+  for name in "${attributes[@]}"; do
+    python3 -c 'import os, sys; print(os.getxattr(*sys.argv[1:]))' "$b/$name" "$name" >"$work/$name" 2>/dev/null &
+    readers+=($!)
+  done
+  wait "${readers[@]}"
+  for name in "${attributes[@]}"; do is "$(cat "$work/$name")" "" "getxattr of $name does not reach the moved file"; done
+fi
 within 60 ls "$b" || exit 1
 unmount_host b
 finish
