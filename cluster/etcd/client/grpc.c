@@ -86,6 +86,22 @@ void grpc_cancel(GrpcCall *call) {
   g_free(call);
 }
 
+static ssize_t on_end_wanted(nghttp2_session *session, int32_t id, uint8_t *buffer, size_t length,
+                             uint32_t *flags, nghttp2_data_source *source, void *channel) {
+  *flags |= NGHTTP2_DATA_FLAG_EOF;
+  return 0;
+}
+
+void grpc_end_stream(GrpcCall *call) {
+  const nghttp2_data_provider end = {.read_callback = on_end_wanted};
+  if (call->id != 0 &&
+      nghttp2_submit_data(call->channel->session, NGHTTP2_FLAG_END_STREAM, call->id, &end) == 0) {
+    call->channel->wants_flush = TRUE;
+    forget_stream(call);
+  }
+  grpc_cancel(call);
+}
+
 static void deliver(GrpcCall *call) {
   const GrpcRequest request = call->request;
   g_autoptr(GBytes) message = g_queue_pop_head(&call->messages);

@@ -59,3 +59,6 @@ guint64 grpc_channel_received(const GrpcChannel *channel);
 GrpcCall *grpc_call(GrpcChannel *channel, const GrpcRequest *request, const char *const *metadata);
 /* Cancels and frees a call that has not ended. Its callback is not called again. */
 void grpc_cancel(GrpcCall *call);
+/* Like grpc_cancel, for a streaming call that has its reply. Tells the server that no more requests
+ * follow, because etcd's metrics count a cancelled stream as a failed request. */
+void grpc_end_stream(GrpcCall *call);

@@ -110,6 +110,11 @@ LoginCall *login_call(Login *login, const GrpcRequest *request) {
   return call;
 }
 
+void login_end_stream(LoginCall *call) {
+  grpc_end_stream(call->sent);
+  call_free(call);
+}
+
 void login_cancel(LoginCall *call) {
   Login *login = call->login;
   if (call->sent != NULL)

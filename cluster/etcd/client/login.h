@@ -26,6 +26,8 @@ void login_forget(Login *login);
 /* These functions start and cancel an authenticated call, like grpc_call and grpc_cancel. */
 LoginCall *login_call(Login *login, const GrpcRequest *request);
 void login_cancel(LoginCall *call);
+/* Ends and frees a streaming call that has received a message; see grpc_end_stream. */
+void login_end_stream(LoginCall *call);
 
 /* Returns the newly allocated content of the file `path` without trailing line breaks. Error
  * messages name the mount option `option`, and never include the secret. */
