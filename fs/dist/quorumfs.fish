@@ -21,6 +21,17 @@ function __quorumfs_options
     end
 end
 
+# Prints the paths that begin with a word as it was typed. Fish reads a candidate up to a tab or a newline, so a name
+# that contains one would be offered as another name, and is left out.
+function __quorumfs_paths
+    set -l start (string unescape -- "$argv[1]")
+    for path in "$start"*
+        string match -qr '[\t\n]' -- $path; and continue
+        test -d "$path"; and set path $path/
+        printf '%s\n' $path
+    end
+end
+
 # Completes the last item in a comma-separated list of mount options. Options such as store= and log= take a path.
 function __quorumfs_mount_options
     set -l token (string replace -r '^--options=' '' -- "$argv[1]")
@@ -29,7 +40,7 @@ function __quorumfs_mount_options
       (string replace -r '^.*,' '' -- "$token"))
     set -l prefix (string match -r '^--options=' -- "$argv[1]")
     if set -q name[1]
-        for path in (__fish_complete_path (string replace -r '^.*=' '' -- $token))
+        for path in (__quorumfs_paths (string replace -r '^(.*,)?[^=]*=' '' -- $token))
             echo "$prefix$before$name$path"
         end
         return
@@ -70,7 +81,7 @@ function __quorumfs_arguments
     string match -qr '^snapshot .*[/.]' -- "$words[2] $arguments[1]"; and set -e arguments[1]
     switch $words[2](count $arguments)
         case nodes1
-            ls $arguments[1]/.quorumfs/nodes 2>/dev/null
+            command ls $arguments[1]/.quorumfs/nodes 2>/dev/null | string match -r '^[0-9]+$'
         case nodes(seq 2 65)
             printf '%s\n' up down crash evict replace
         case 'config*'
@@ -83,7 +94,7 @@ function __quorumfs_arguments
         case lock1
             __fish_complete_command
         case put0 get0 delete0 'undelete*' log0 diff1 diff2 'restore*' watch0 'lock*'
-            __fish_complete_path $token
+            __quorumfs_paths "$token"
         case 'takeover*'
         case 'with*'
             __fish_complete_subcommand --fcs-skip=2

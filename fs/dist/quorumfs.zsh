@@ -43,7 +43,7 @@ _quorumfs_nodes() {
     compadd up down crash evict replace
     return
   fi
-  local -a nodes=(${(Q)line[1]}/.quorumfs/nodes/*(N:t))
+  local -a nodes=(${(Q)line[1]}/.quorumfs/nodes/<->(N:t))
   compadd -a nodes
 }
 

@@ -50,3 +50,9 @@ gboolean qfs_printable_escape(GString *out, const char *text, const char *specia
   }
   return has_control;
 }
+
+char *qfs_printable_line(const char *text) {
+  GString *line = g_string_new(NULL);
+  qfs_printable_escape(line, text, "");
+  return g_string_free(line, FALSE);
+}

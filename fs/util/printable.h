@@ -22,3 +22,6 @@ char *qfs_printable(char *text);
  * Here, bidirectional controls such as U+202E count too, because they can disguise a name. The other
  * functions leave them alone: Arabic and Hebrew text has them, and a mask would destroy it. */
 gboolean qfs_printable_escape(GString *out, const char *text, const char *special);
+/* Returns a copy of `text` that is escaped in the same way, for a path within a line of output. The
+ * caller frees it. */
+char *qfs_printable_line(const char *text);

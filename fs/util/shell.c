@@ -13,13 +13,51 @@ static gboolean is_plain(const char *text) {
   return at > text && *at == '\0';
 }
 
+/* Returns TRUE if `text` can be shown as it is, on a terminal and in JSON. */
+static gboolean is_showable(const char *text) {
+  g_autoptr(GString) escaped = g_string_new(NULL);
+  return g_utf8_validate(text, -1, NULL) && !qfs_printable_escape(escaped, text, "");
+}
+
+/* Appends the text from `at` to `end` as a format for printf(1) that can stand in single quotes. */
+static void append_format(GString *out, const char *at, const char *end) {
+  for (const char *start = at; at < end;) {
+    gboolean control;
+    g_autofree char *character = g_strndup(at, qfs_printable_next(at, &control));
+    /* An interactive bash may expand !, and printf takes a leading - for an option. */
+    const gboolean is_special = strchr("\\'\"%!", *at) != NULL || (at == start && *at == '-');
+    if (*at == '\n' || *at == '\t')
+      g_string_append(out, *at == '\n' ? "\\n" : "\\t");
+    else if (!is_special && is_showable(character))
+      g_string_append(out, character);
+    else
+      for (const char *byte = character; *byte != '\0'; byte++)
+        g_string_append_printf(out, "\\%03o", (guchar)*byte);
+    at += strlen(character);
+  }
+}
+
 char *qfs_shell_word(const char *text) {
   if (is_plain(text))
     return g_strdup(text);
-  g_autoptr(GString) word = g_string_new("$'");
-  if (!qfs_printable_escape(word, text, "\\'"))
+  if (is_showable(text))
     return g_shell_quote(text);
-  return g_strconcat(word->str, "'", NULL);
+  /* The shorter $'...' is unknown to dash, which is /bin/sh on Debian. */
+  const char *end = text + strlen(text);
+  while (end > text && end[-1] == '\n')
+    end--;
+  GString *word = g_string_new("\"$(printf '");
+  append_format(word, text, end);
+  g_string_append(word, "')");
+  /* $(...) drops final newlines. A shell starts with a space, a tab and a newline in IFS. */
+  for (; *end != '\0'; end++)
+    g_string_append(word, "${IFS#??}");
+  return g_string_free(g_string_append_c(word, '"'), FALSE);
+}
+
+char *qfs_shell_path(const char *path) {
+  g_autofree char *operand = g_strconcat(*path == '-' ? "./" : "", path, NULL);
+  return qfs_shell_word(operand);
 }
 
 static gpointer find_own_name(gpointer unused) {

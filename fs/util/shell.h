@@ -4,9 +4,12 @@
 
 #include <glib.h>
 
-/* Returns `text` as a single shell word, quoted if necessary. The word is safe to print: control
- * characters are escaped inside $'...'. The caller frees the result. */
+/* Returns `text` as a single shell word, quoted if necessary. The word is one line of printable
+ * UTF-8, and works in any POSIX shell: other bytes are escaped inside "$(printf '...')". The caller
+ * frees the result. */
 char *qfs_shell_word(const char *text);
+/* Like qfs_shell_word, for a path that a command must not take for an option. */
+char *qfs_shell_path(const char *path);
 /* Returns a shell word that runs this program. It is "quorumfs" if that name finds this
  * executable in PATH, and the full path otherwise. The caller frees the result. Only the first call searches PATH. */
 char *qfs_shell_program(void);

@@ -5,6 +5,7 @@
 #include "fs/cli/copy/channel.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/remount.h"
+#include "fs/util/shell.h"
 #include "storage/os/plain_file.h"
 
 #include <signal.h>
@@ -85,12 +86,13 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
       cli_is_stopped(argument) ? NULL : cli_resolve(argument, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
   if (resolved == NULL)
     return CLI_FAILED;
-  g_autofree char *store = qfs_options_escape("store=", resolved->absolute);
+  g_autofree char *option = qfs_options_escape("store=", resolved->absolute),
+                  *store = qfs_shell_word(option);
   g_autoptr(QfsMount) mount = cli_mount_of(resolved->absolute);
   if (mount != NULL)
     return examine_mount(endpoint, resolved, argument);
   if (qfs_store_probe(resolved->absolute, NULL, &nodes, &replicas))
-    return examine_options(endpoint, store);
+    return examine_options(endpoint, option);
   /* The path may be a mount point on which nothing is mounted at present. A store is therefore
    * created there only if the user asks for that with store=DIR. */
   cli_fail(CLI_CODE_OUTSIDE,

@@ -12,7 +12,7 @@ export HOME=$work/home PATH=$work/path:$PATH
 # Each function offers_SHELL prints the shell's completions for the last of the given words, one per line.
 # shellcheck disable=SC1090,SC1091
 . "$share/bash-completion/completions/quorumfs"
-compopt() { :; }
+compopt() { [ "$2" != filenames ] || quotes=yes; }
 offers_bash() {
   COMP_WORDS=("$@")
   COMP_CWORD=$(($# - 1))
@@ -70,4 +70,27 @@ done
 unmount_store
 mkdir "$work/dir with space"
 is "$(cd "$work" && offers_bash quorumfs umount dir)" "dir with space" "bash completes a directory name with spaces"
+
+mkdir "$work/odd" && cd "$work/odd" || exit 1
+# shellcheck disable=SC2016
+planted='$(touch ran)'
+mkdir -p 'x;y' "p$planted" ".quorumfs/nodes/"{7,"$planted"} && touch a b '[ab]' n$'\n'a
+for shell in bash zsh fish; do
+  command -v "$shell" >/dev/null || continue
+  is "$(offers_$shell quorumfs nodes . "")" 7 "$shell offers only numbers as nodes"
+done
+passes "no completion has run a name" test ! -e ran
+is "$(offers_bash quorumfs delete '[')" '[ab]' "bash does not expand a name"
+offers_bash quorumfs delete n >/dev/null
+is "${#COMPREPLY[@]} ${COMPREPLY[0]}" $'1 n\na' "bash does not split a name at a newline"
+is "$(offers_bash quorumfs mount -o sync,store=x)" 'sync,store=x\;y' "bash quotes the path in a mount option"
+is "$(eval "echo $(offers_bash quorumfs mount -o store=p)")" "store=p$planted" "also if it looks like a command"
+mkdir bin && install /dev/null 'bin/odd;program' && quotes=no
+PATH=$PWD/bin:$PATH offers_bash quorumfs lock key 'odd;' >/dev/null
+is "$quotes ${COMPREPLY[*]}" 'yes odd;program' "bash lets readline quote the name of a program"
+if command -v fish >/dev/null; then
+  is "$(offers_fish quorumfs delete 'x\;')" 'x;y/' "fish completes a name that is partly typed with a backslash"
+  is "$(offers_fish quorumfs delete n)" "" "fish does not offer a part of a name"
+fi
+cd "$work" || exit 1
 finish

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Goal: an offered command works in bash and dash whatever the names in it, and no path adds a line to the output.
+. "$(dirname "$0")/../../lib/tap.sh"
+mkdir "$work/path" && ln -s "$QUORUMFS" "$work/path/quorumfs"
+export PATH=$work/path:$PATH
+
+mount_store || exit 1
+cd "$mnt" || exit 1
+# shellcheck disable=SC2016
+for name in $'x\t\'$(touch ran) #' $'-%s\\n"`touch ran`!\e1' $'ends\n\n' $'\n' $'latin\xe9' $'a\xe2\x80\xaeb' \
+  "it's"' $(touch ran)' -n; do
+  for shell in bash dash; do
+    echo old >"./$name" && quorumfs snapshot -q create before "$mnt" && echo new >"./$name"
+    said=$(quorumfs restore --at before -- "$name")
+    offer=$(sed -n 's/^To undo this: *//p' <<<"$said")
+    passes "$shell runs the command for ${name@Q}" "$shell" -c "$offer"
+    is "$(cat "./$name")" new "the command has changed that file"
+    quorumfs snapshot -q delete before "$mnt"
+  done
+done
+passes "no part of a name was run" test ! -e ran
+cd "$work" && unmount_store
+
+odd=$work/$'a\nforged' shown=$work/'a\nforged'
+said=$(quorumfs mount -o "store=$odd,nodes=3,node1=$odd-1" "$mnt")
+said+=$'\n'$(quorumfs status -v "$mnt")
+is "$(quorumfs status --json "$mnt" | jq -r .store)" "$odd" "JSON has the path itself"
+quorumfs nodes -q "$mnt" 1 down && mv "$odd-1" "$work/away" && touch "$odd-1"
+quorumfs nodes -q "$mnt" 1 up 2>/dev/null
+remedy() { [[ $(quorumfs status "$1") == *"the disk that holds $2"* ]]; }
+passes "a remedy escapes it" within 20 remedy "$mnt" "$shown-1"
+rm "$odd-1" && mv "$work/away" "$odd-1"
+said+=$'\n'$(quorumfs umount "$mnt")
+passes "dash runs the command that mounts the store again" dash -c "$(sed -n 's/^mount again with: //p' <<<"$said")"
+is "$(quorumfs status --json "$mnt" | jq -r .store)" "$odd" "it is the same store"
+passes "the store unmounts" quorumfs umount "$mnt"
+finish
