@@ -39,6 +39,7 @@ static void clear_member(QfsRequest *request) {
   case QFS_REQUEST_SETATTR:
     g_bytes_unref(request->setattr.xattrs);
     g_bytes_unref(request->setattr.if_xattrs);
+    g_clear_pointer(&request->setattr.missing, g_array_unref);
     break;
   case QFS_REQUEST_REMOVE:
     g_free(request->remove.removal.keep);
@@ -75,6 +76,23 @@ void qfs_request_free(QfsRequest *request) {
   qfs_record_unref(request->record);
   qfs_record_unref(request->change.replaced);
   g_slice_free(QfsRequest, request);
+}
+
+void qfs_request_overwrites(const QfsRequest *request, guint64 size, guint64 *out_start,
+                            guint64 *out_end) {
+  *out_start = *out_end = QFS_VALUE_MAX;
+  if (qfs_is_replacing_write(request)) {
+    *out_start = 0;
+  } else if (request->type == QFS_REQUEST_SETATTR && (request->setattr.mask & QFS_ATTR_SIZE)) {
+    *out_start = size;
+  } else if (request->type == QFS_REQUEST_WRITE &&
+             !(request->flags.write & (QFS_WRITE_GROW | QFS_WRITE_APPEND))) {
+    const QfsWriteRequest *write = &request->write;
+    const guint64 end =
+        write->offset + (write->data != NULL ? g_bytes_get_size(write->data) : write->length);
+    *out_start = write->offset;
+    *out_end = end < size ? end : QFS_VALUE_MAX;
+  }
 }
 
 void qfs_attr_change(QfsAttr *attr, guint mask, const QfsAttr *requested) {

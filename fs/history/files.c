@@ -4,6 +4,7 @@
 #include "fs/inode/call_and_handle.h"
 #include "fs/open_files/io_call.h"
 #include "fs/util/time_xattrs.h"
+#include "storage/record/missing.h"
 #include "storage/record/xattrs.h"
 
 #include <errno.h>
@@ -131,6 +132,10 @@ static void was_read(QfsCall *call, QfsRequest *request) {
 
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *fi) {
+  if (qfs_missing_overlaps(file_of(fi)->record, (guint64)offset, size)) {
+    fuse_reply_err(req, EIO);
+    return;
+  }
   QfsRequest *request = request_on(QFS_REQUEST_READ, file_of(fi), offset);
   QfsCall *call = history_call_new(req, NULL, sizeof(QfsIoCall));
   qfs_io_call_init((QfsIoCall *)call, fi, (guint64)offset, size);
@@ -155,6 +160,10 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
                      struct fuse_file_info *fi) {
   if (offset < 0 || (guint64)offset >= file_of(fi)->record->attr.size) {
     fuse_reply_err(req, ENXIO);
+    return;
+  }
+  if (qfs_missing_any(file_of(fi)->record)) { /* Missing bytes must not pass for a hole. */
+    fuse_reply_lseek(req, whence == SEEK_HOLE ? (off_t)file_of(fi)->record->attr.size : offset);
     return;
   }
   QfsRequest *request = request_on(QFS_REQUEST_SEEK, file_of(fi), offset);

@@ -6,6 +6,9 @@
 /* "Under lock" refers to fs->lock. */
 struct QfsInodeState {
   GHashTable *by_key; /* Under lock: maps a key to the QfsInode that currently has that name. */
+  /* Under lock: the set of inodes with refused or missing bytes (fs/inode/refused_pages.h). It holds a
+   * reference to each. */
+  GHashTable *incomplete;
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;

@@ -15,6 +15,10 @@ void qfs_calls_run(GSList *calls) {
   g_slist_free(calls);
 }
 
+void qfs_calls_resume(gpointer calls) {
+  qfs_calls_run(calls);
+}
+
 QfsCall *qfs_call_ref(QfsCall *call) {
   g_atomic_ref_count_inc(&call->refs);
   return call;

@@ -7,8 +7,9 @@ QfsCall *qfs_call_ref(QfsCall *call);
 void qfs_call_unref(QfsCall *call);
 /* Invokes the call's `run` function. The caller must not hold fs->lock. */
 void qfs_call_run(QfsCall *call);
-void qfs_call_resume(gpointer call); /* The same, as a callback. */
-void qfs_calls_run(GSList *calls);   /* Runs each call in the list, then frees the list. */
+void qfs_call_resume(gpointer call);   /* The same, as a callback. */
+void qfs_calls_run(GSList *calls);     /* Runs each call in the list, then frees the list. */
+void qfs_calls_resume(gpointer calls); /* The same, as a callback. */
 
 /* Parks the call until the state of `inode` changes. If limit_us is positive, the call also wakes
  * after that time, with `waited` set; only one such timer is started per call. The caller must not

@@ -8,8 +8,8 @@
 
 #define MARKER "!partial"
 
-static const char *const essential[] = {QFS_XATTR_DEADLINE, QFS_XATTR_CAPABILITY, QFS_ACL_ACCESS,
-                                        QFS_ACL_DEFAULT, NULL};
+static const char *const essential[] = {QFS_XATTR_DEADLINE, QFS_XATTR_MISSING, QFS_XATTR_CAPABILITY,
+                                        QFS_ACL_ACCESS,     QFS_ACL_DEFAULT,   NULL};
 
 /* --- Partial lists --- */
 

@@ -2,8 +2,8 @@
  *
  * A list of attributes can take 128 KiB, and the kernel decides when an inode is freed. The daemon
  * therefore keeps only the "essential" attributes of every inode, which are those that it needs
- * without a request: the ACLs, the capabilities and the deadline. A list from which the others were
- * dropped is "partial". It contains a marker, so that the state travels with the record. The kernel
+ * without a request: the ACLs, the capabilities, the deadline and the missing ranges. A list from which
+ * the others were dropped is "partial". It contains a marker, so that the state travels with the record. The kernel
  * limits each ACL to one page.
  *
  * Invariants

@@ -20,4 +20,6 @@ struct QfsOpenFilesState {
    * (fs/open_files/overwrite_hold.h). */
   GQueue overwrite_holds;
   gboolean overwrite_holds_armed; /* Under lock: TRUE while a timer is set to expire holds. */
+  gboolean
+      repeats_rescues; /* Under lock: TRUE while a timer is set for fs/open_files/page_rescue.h. */
 };

@@ -23,10 +23,10 @@
 #define PF_SIGNALED 0x400 /* The kernel's flag for a thread that a signal has killed. */
 
 /* The kernel numbers its requests in steps of two as it queues them, except that a FORGET gets its ID
- * when it is read, and an INTERRUPT gets none of its own. */
+ * when it is read, and neither an INTERRUPT nor the answer to a notification gets one of its own. */
 void qfs_killed_writer_note_arrival(QfsFs *fs, const struct fuse_in_header *header) {
   struct QfsOpsState *state = fs->ops;
-  if (header->opcode == FUSE_INTERRUPT)
+  if (header->opcode == FUSE_INTERRUPT || header->opcode == FUSE_NOTIFY_REPLY)
     return;
   state->n_requests++;
   if (header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET) {

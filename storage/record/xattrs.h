@@ -23,6 +23,8 @@
 /* The attribute that holds the deadline of a file (expiry.h). It is never listed, and it sorts
  * before every name that a user can set. */
 #define QFS_XATTR_DEADLINE "!expiry"
+/* The attribute that lists the ranges whose bytes were never stored (missing.h). It is hidden too. */
+#define QFS_XATTR_MISSING "!missing"
 
 typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
 

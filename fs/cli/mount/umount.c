@@ -24,6 +24,7 @@
 #define POLL_MS 200
 #define ETCD_ENDS_MS 10000
 #define BUSY_TIMEOUT_US (100 * 1000)
+#define RECORDING_TIMEOUT_US (5 * G_USEC_PER_SEC)
 #define WATCHERS_TIMEOUT_US (10 * G_USEC_PER_SEC)
 
 /* Observes a daemon across an unmount. A descriptor is -1 if it is not available. */
@@ -115,6 +116,35 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   if (result != 1)
     cli_error("%s: unmounted, but its daemon (process %d) is still closing the store", path, pid);
   return result == 1;
+}
+
+/* Waits until the daemon has stored the refused pages of closed files, or else which of them are missing.
+ * Returns FALSE if some files are still known to be incomplete only in its memory. */
+static gboolean await_recorded_losses(const QfsMount *mount) {
+  g_autoptr(CliStore) store = cli_store_at(mount->path);
+  const gint64 until_us = g_get_monotonic_time() + RECORDING_TIMEOUT_US;
+  for (;; g_usleep(20000)) {
+    g_autoptr(JsonParser) parser = json_parser_new();
+    JsonObject *status = cli_read_status(store, parser, NULL);
+    if (status == NULL || cli_number(status, "incomplete_unrecorded") == 0)
+      return TRUE;
+    if (g_get_monotonic_time() > until_us)
+      return FALSE;
+  }
+}
+
+static int report_unrecorded_losses(const QfsMount *mount, gboolean is_unmounted) {
+  g_autofree char *path = qfs_shell_word(mount->path), *program = qfs_shell_program();
+  if (is_unmounted)
+    cli_error("%s: unmounted, but the store could not record that some files are incomplete, so "
+              "they will show older bytes or zeros; the log names them",
+              mount->path);
+  else
+    cli_error("cannot unmount %s: some files are incomplete, and the store has yet to record that; "
+              "make it writable, or delete the files that '%s status' names; to unmount anyway, "
+              "run: %s umount --lazy %s",
+              mount->path, program, program, path);
+  return CLI_FAILED;
 }
 
 /* Unmounts, retrying briefly while the mount is busy, because programs such as df(1) hold it for
@@ -248,6 +278,9 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   g_autoptr(GError) error = NULL;
   if (answers)
     qfs_watchdog_await_queued_pages(mount->minor);
+  const gboolean loses_data = answers && !stale && !stays_mounted && !await_recorded_losses(mount);
+  if (loses_data && !lazy)
+    return report_unrecorded_losses(mount, FALSE);
   if (!unmount_with_retries(mount, lazy || stale, &error)) {
     if (g_error_matches(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY))
       report_users(mount);
@@ -274,7 +307,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
     return CLI_FAILED;
   if (stale && qfs_mount_is_etcd(mount))
     qfs_remount_forget(path, qfs_remount_daemon(mount));
-  return confirm(mount, options, closes);
+  return loses_data ? report_unrecorded_losses(mount, TRUE) : confirm(mount, options, closes);
 }
 
 /* Moves the working directory and standard input away from the mount. If this command was
@@ -287,7 +320,7 @@ static void leave_mount(void) {
   close(nothing);
 }
 
-/* Unlike `quorumfs umount`, this succeeds whenever umount(8) alone would. */
+/* Unlike `quorumfs umount`, this unmounts whenever umount(8) alone would. */
 static int unmount_for_umount8(const QfsMount *mount, gboolean lazy, gboolean force) {
   const char *path = mount->path;
   const gboolean answers =
@@ -296,15 +329,17 @@ static int unmount_for_umount8(const QfsMount *mount, gboolean lazy, gboolean fo
   g_autoptr(GError) error = NULL;
   if (!lazy && !force)
     qfs_watchdog_await_queued_pages(mount->minor);
+  const gboolean is_recorded = !answers || force || await_recorded_losses(mount);
   const gboolean is_forced = force && umount2(path, MNT_FORCE | UMOUNT_NOFOLLOW) == 0;
   if (!is_forced && !qfs_mountpoint_unmount(path, lazy, &error)) {
     cli_error("%s", error->message);
     return CLI_FAILED;
   }
-  return watch.pidfd < 0 || !was_last_mount(mount, &watch) ||
-                 wait_for_end(watch.pidfd, path, watch.pid)
-             ? CLI_OK
-             : CLI_FAILED;
+  if (watch.pidfd < 0 || !was_last_mount(mount, &watch))
+    return CLI_OK;
+  if (!wait_for_end(watch.pidfd, path, watch.pid))
+    return CLI_FAILED;
+  return is_recorded ? CLI_OK : report_unrecorded_losses(mount, TRUE);
 }
 
 int cli_umount_for_umount8(int argc, char **argv) {

@@ -1,6 +1,6 @@
 names = [
-  'chunk_file', 'compression', 'file_watch', 'hash', 'hostile', 'record', 'replica', 'replica_fault', 'replica_file',
-  'replica_parts', 'salvage', 'shm', 'shrink', 'spans', 'tree', 'write_buffer']
+  'chunk_file', 'compression', 'file_watch', 'hash', 'hostile', 'missing', 'record', 'replica', 'replica_fault',
+  'replica_file', 'replica_parts', 'salvage', 'shm', 'shrink', 'spans', 'tree', 'write_buffer']
 foreach name : names
   unit_programs += {name: executable('test_' + name, 'test_' + name + '.c', dependencies: storage_dep)}
 endforeach

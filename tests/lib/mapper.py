@@ -1,0 +1,42 @@
+"""Changes a file through a shared mapping, as told by the lines of standard input. Usage: mapper.py FILE PAGES.
+
+The file gets the size of PAGES pages. Each line is answered with "ok", a text or the name of an error. After "quit",
+the program exits with 0 without asking whether its changes were stored, as a linker does.
+
+  set PAGE TEXT   changes the start of a page
+  get PAGE        prints the first three bytes of a page
+  msync           writes the changed pages back
+  evict           makes the kernel drop the pages
+  lock            takes a flock(2) lock
+"""
+
+import errno
+import fcntl
+import mmap
+import os
+import sys
+
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.ftruncate(fd, int(sys.argv[2]) * mmap.PAGESIZE)
+mapping = mmap.mmap(fd, 0)
+mapping.read()  # A page could not be fetched during an outage.
+print("ok", flush=True)
+for line in iter(sys.stdin.readline, "quit\n"):
+    verb, *arguments = line.split()
+    at, answer = int(arguments[0]) * mmap.PAGESIZE if arguments else 0, "ok"
+    try:
+        if verb == "set":
+            mapping[at : at + len(arguments[1])] = arguments[1].encode()
+        elif verb == "get":
+            answer = mapping[at : at + 3].decode()
+        elif verb == "msync":
+            mapping.flush()
+        elif verb == "evict":
+            mapping.madvise(mmap.MADV_DONTNEED)
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        else:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+    except OSError as error:
+        answer = errno.errorcode[error.errno]
+    print(answer, flush=True)
+os._exit(0)
