@@ -19,40 +19,25 @@ static gboolean is_showable(const char *text) {
   return g_utf8_validate(text, -1, NULL) && !qfs_printable_escape(escaped, text, "");
 }
 
-/* Appends the text from `at` to `end` as a format for printf(1) that can stand in single quotes. */
-static void append_format(GString *out, const char *at, const char *end) {
-  for (const char *start = at; at < end;) {
-    gboolean control;
-    g_autofree char *character = g_strndup(at, qfs_printable_next(at, &control));
-    /* An interactive bash may expand !, and printf takes a leading - for an option. */
-    const gboolean is_special = strchr("\\'\"%!", *at) != NULL || (at == start && *at == '-');
-    if (*at == '\n' || *at == '\t')
-      g_string_append(out, *at == '\n' ? "\\n" : "\\t");
-    else if (!is_special && is_showable(character))
-      g_string_append(out, character);
-    else
-      for (const char *byte = character; *byte != '\0'; byte++)
-        g_string_append_printf(out, "\\%03o", (guchar)*byte);
-    at += strlen(character);
-  }
-}
-
 char *qfs_shell_word(const char *text) {
   if (is_plain(text))
     return g_strdup(text);
   if (is_showable(text))
     return g_shell_quote(text);
-  /* The shorter $'...' is unknown to dash, which is /bin/sh on Debian. */
-  const char *end = text + strlen(text);
-  while (end > text && end[-1] == '\n')
-    end--;
-  GString *word = g_string_new("\"$(printf '");
-  append_format(word, text, end);
-  g_string_append(word, "')");
-  /* $(...) drops final newlines. A shell starts with a space, a tab and a newline in IFS. */
-  for (; *end != '\0'; end++)
-    g_string_append(word, "${IFS#??}");
-  return g_string_free(g_string_append_c(word, '"'), FALSE);
+  GString *word = g_string_new("$'");
+  while (*text != '\0') {
+    gboolean control;
+    g_autofree char *character = g_strndup(text, qfs_printable_next(text, &control));
+    /* A shell without $'...', such as dash, would end the word at \' and run the rest. */
+    if (*text == '\'')
+      g_string_append(word, "\\047");
+    else if (g_utf8_validate(character, -1, NULL))
+      qfs_printable_escape(word, character, "\\");
+    else
+      g_string_append_printf(word, "\\x%02x", (guchar)*text);
+    text += strlen(character);
+  }
+  return g_string_free(g_string_append_c(word, '\''), FALSE);
 }
 
 char *qfs_shell_path(const char *path) {

@@ -5,8 +5,8 @@
 #include <glib.h>
 
 /* Returns `text` as a single shell word, quoted if necessary. The word is one line of printable
- * UTF-8, and works in any POSIX shell: other bytes are escaped inside "$(printf '...')". The caller
- * frees the result. */
+ * UTF-8: other bytes are escaped inside $'...'. A shell without that notation, such as dash, reads
+ * a different word, but runs no part of it. The caller frees the result. */
 char *qfs_shell_word(const char *text);
 /* Like qfs_shell_word, for a path that a command must not take for an option. */
 char *qfs_shell_path(const char *path);

@@ -7,6 +7,33 @@
 
 #include <string.h>
 
+/* Returns `text` as one shell word, quoted if necessary. */
+static char *shell_word(const char *text) {
+  const gboolean is_plain =
+      text[strspn(text, G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_./+@%:,=-")] == '\0';
+  return is_plain ? g_strdup(text) : g_shell_quote(text);
+}
+
+/* Sets `command` off from the sentence around it. Quotation marks around a command that has its own
+ * would cancel those if they were copied too. */
+static char *set_off(const char *command) {
+  return g_strdup_printf(strchr(command, '\'') == NULL ? "'%s'" : "%s", command);
+}
+
+/* Returns the mount option `name`=`path` as one shell word. */
+static char *path_option(const char *name, const char *path) {
+  g_autoptr(GString) option = g_string_new(path);
+  g_string_replace(option, "\\", "\\\\", 0);
+  g_string_replace(option, ",", "\\,", 0);
+  g_autofree char *value = shell_word(option->str);
+  return g_strconcat(name, "=", value, NULL);
+}
+
+void qfs_append_node_option(GString *options, guint node, const char *node_dir) {
+  g_autofree char *name = g_strdup_printf("node%u", node), *option = path_option(name, node_dir);
+  g_string_append_printf(options, "%s%s", options->len > 0 ? "," : "", option);
+}
+
 char *qfs_default_node_dir(const char *dir, guint node) {
   g_autofree char *name = g_strdup_printf("node-%u", node);
   return g_build_filename(dir, name, NULL);
@@ -206,7 +233,7 @@ static char *name_missing(const Places *places) {
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     const char *place = places->refused[i] != NULL ? places->refused[i] : places->at[i];
     if (place != NULL && (places->refused[i] != NULL || !qfs_holds_replica(place)))
-      g_string_append_printf(out, "%snode%u=%s", out->len > 0 ? "," : "", i + 1, place);
+      qfs_append_node_option(out, i + 1, place);
   }
   if (out->len == 0)
     g_string_append(out, "node1=DIR,node2=DIR");
@@ -252,14 +279,15 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, const char 
    * the nodes is therefore enough to recover the store's configuration. */
   const gboolean is_known = places.nodes != 0 && places.moved_from == NULL;
   if (view == NULL || (!is_known && survey.agreeing < view->nodes / 2 + 1)) {
-    g_autofree char *missing = name_missing(&places);
+    g_autofree char *missing = name_missing(&places), *option = g_strconcat("-o ", missing, NULL),
+                    *offer = set_off(option);
     g_set_error(
         error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
         "store %s has no usable store.conf, and only %u of its %u nodes %s found, which is too few "
         "to "
-        "recover it; mount the disks of the other nodes, or give their directories, as in '-o %s'",
+        "recover it; mount the disks of the other nodes, or give their directories, as in %s",
         dir, survey.agreeing, view != NULL ? view->nodes : MAX(places.nodes, survey.places),
-        survey.agreeing == 1 ? "is" : "are", missing);
+        survey.agreeing == 1 ? "is" : "are", offer);
     return FALSE;
   }
   *out = (QfsStoreConf){
@@ -309,9 +337,15 @@ char *qfs_store_foreign_advice(const char *dir, const char *node_dir) {
   g_autofree char *there = g_steal_pointer(&copy.directory);
   const gboolean is_here = !copy.is_moved;
   qfs_store_conf_clear(&copy);
-  if (is_here)
+  if (is_here) {
+    g_autofree char *word = shell_word(there),
+                    *command = g_strdup_printf("mv %s %s.new", word, word),
+                    *offer = set_off(command);
     return g_strdup_printf("that store was in %s before the current one was created; to restore "
-                           "it, run 'mv %s %s.new' and repeat this mount command",
-                           there, there, there);
-  return g_strdup_printf("to mount that store, use '-o store=%s'", there);
+                           "it, run %s and repeat this mount command",
+                           there, offer);
+  }
+  g_autofree char *store = path_option("store", there), *option = g_strconcat("-o ", store, NULL),
+                  *offer = set_off(option);
+  return g_strdup_printf("to mount that store, use %s", offer);
 }

@@ -49,3 +49,5 @@ QfsPresence qfs_find_replica(const char *node_dir);
 /* Like qfs_find_replica, but returns FALSE if an error makes it impossible to tell. A caller must
  * therefore not delete or overwrite anything because of a FALSE result. */
 gboolean qfs_holds_replica(const char *node_dir);
+/* Appends the mount option for a node's directory to the list `options`, quoted for a shell. */
+void qfs_append_node_option(GString *options, guint node, const char *node_dir);

@@ -47,7 +47,7 @@ odd=$work/$'u\xff\x1f'
 "$QUORUMFS" status --json "$odd" >"$work/odd.json"
 is "$?" 1 "status --json exits with 1 for a degraded store whose mount point is not valid UTF-8"
 passes "status --json is valid JSON if a remedy names a mount point with invalid UTF-8 and a control character" \
-  python3 -c 'import json, sys; assert r"u\377\037" in json.load(open(sys.argv[1], encoding="utf-8"))["remedies"][0]' \
+  python3 -c 'import json, sys; assert r"u\xff\x1f" in json.load(open(sys.argv[1], encoding="utf-8"))["remedies"][0]' \
   "$work/odd.json"
 "$QUORUMFS" umount "$odd" >/dev/null
 
