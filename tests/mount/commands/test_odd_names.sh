@@ -26,7 +26,10 @@ cd "$work" && unmount_store
 
 odd=$work/$'a\nforged' shown=$work/'a\nforged'
 said=$(quorumfs mount -o "store=$odd,nodes=3,node1=$odd-1" "$mnt")
+has "$said" "store in $shown" "mount escapes a newline in the store's path"
 said+=$'\n'$(quorumfs status -v "$mnt")
+has "$said" "store      $shown" "status escapes it"
+has "$said" "directory: $shown-1" "and the directory of a node"
 is "$(quorumfs status --json "$mnt" | jq -r .store)" "$odd" "JSON has the path itself"
 quorumfs nodes -q "$mnt" 1 down && mv "$odd-1" "$work/away" && touch "$odd-1"
 quorumfs nodes -q "$mnt" 1 up 2>/dev/null
@@ -35,6 +38,7 @@ passes "a remedy escapes it" within 20 remedy "$mnt" "$shown-1"
 rm "$odd-1" && mv "$work/away" "$odd-1"
 said+=$'\n'$(quorumfs umount "$mnt")
 passes "bash runs the command that mounts the store again" bash -c "$(sed -n 's/^mount again with: //p' <<<"$said")"
+is "$(grep -c ^forged <<<"$said")" 0 "the path has added no line"
 is "$(quorumfs status --json "$mnt" | jq -r .store)" "$odd" "it is the same store"
 passes "the store unmounts" quorumfs umount "$mnt"
 
