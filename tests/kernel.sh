@@ -6,7 +6,7 @@ set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
 # An emulated processor is about twenty times slower. Together, these tests must stay below 15 minutes.
-usual=(queued_pages refused_pages outage_mounts killed_writer fresh_mappings names_in_use
+usual=(queued_pages refused_pages beside_mappings outage_mounts killed_writer fresh_mappings names_in_use
   basics semantics direct_io overwrite io_paths effects fallocate orderly_stop remount
   names birth_time close_order handles trusted_attributes read_only)
 

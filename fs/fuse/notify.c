@@ -294,8 +294,15 @@ void qfs_notify_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpo
   post(&notify->pages, ino, (Job){.kind = JOB_PAGES, .ino = ino, .then = then, .data = data});
 }
 
-void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize size) {
-  post(&notify->pages, ino, (Job){.kind = JOB_PAGES, .ino = ino, .offset = offset, .size = size});
+void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize size,
+                      QfsNotifyThen then, gpointer data) {
+  post(&notify->pages, ino,
+       (Job){.kind = JOB_PAGES,
+             .ino = ino,
+             .offset = offset,
+             .size = size,
+             .then = then,
+             .data = data});
 }
 
 gboolean qfs_notify_prune(QfsNotify *notify, fuse_ino_t ino) {

@@ -8,7 +8,8 @@ typedef struct {
   /* Continues the call once the version to read is known. NULL stands for a file that is not stored
    * yet. The version is borrowed. */
   void (*serve)(QfsCall *call, QfsRecord *version);
-  gboolean is_deleted; /* The engine has not found the file, so the cached record is used. */
+  gboolean is_deleted;      /* The engine has not found the file, so the cached record is used. */
+  gboolean is_written_back; /* The call has asked the kernel to store the changes of mappings. */
 } QfsReadCall;
 
 /* The `run` function of a QfsReadCall. Selects a version for `serve`, or replies with an error. */
