@@ -46,6 +46,7 @@ struct QfsCall {
   /* Under fs->lock: TRUE while a request may change `name` and `name2` (the rule on abandoned names
    * in call.h). If `dir` is NULL, `name` is a key. */
   gboolean changes_names;
+  gint has_signal;     /* Atomic: set when the kernel has reported a signal for the caller. */
   gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
   gint64 give_up_us;   /* Time at which a signal ends the wait, or 0. Only the timer uses it. */
   int early_error;     /* The errno value with which an abandoned call is answered. */
@@ -99,6 +100,7 @@ typedef struct {
   gboolean is_queued; /* The call is in inode->openers (overwrite_hold.h); protected by fs->lock. */
   gint64 wake_us;     /* The latest time for which the queued call has set a timer, or 0. */
   gboolean has_truncated;      /* The file has been truncated, and O_TRUNC removed from `fi`. */
+  gboolean must_be_empty;      /* The open may truncate only a file that is empty already. */
   gboolean is_program_checked; /* The call has submitted its QFS_REQUEST_PROGRAM. */
   guint64 program; /* The number of the file that it has announced as a running program, or 0. */
 } QfsOpenCall;
@@ -147,8 +149,8 @@ typedef struct QfsPositions QfsPositions;
 /* The truncation of a handle that was opened with O_TRUNC. Only handle.c writes these fields. */
 typedef struct {
   QfsWriterState state;
-  /* The error of a truncation that failed when the hold expired. fsync reports it for as long as
-   * the state is QFS_WRITER_FAILED. */
+  /* The error of a truncation that failed when the hold expired. fsync and FLUSH report it for as
+   * long as the state is QFS_WRITER_FAILED. */
   QfsStatus expiry_failure;
   /* Wall-clock time of the open that has truncated an existing file, or 0. It is reported as the
    * file's mtime until something is written. */

@@ -35,5 +35,22 @@ passes "an open that has created its file does not deny it" is_truthful created 
 passes "nor does an open that has truncated it" is_truthful truncated open_with 'O_RDWR | O_TRUNC'
 passes "nor does a fallocate that has punched its first hole" is_truthful punched fallocate -p -l 700M
 unmount_host stalled
+
+# The link stalls between the open and the end of its hold, when the daemon stores the truncation by itself.
+echo old >"$work/direct/slow" || exit 1
+request_timeout_ms=2000 etcd_endpoints=${etcd_endpoints//:2379/:2389} mount_host stalled overwrite_wait=2s || exit 1
+fails_with 1 "close failed" "close reports a truncation that has failed at the end of the hold" \
+  timeout 30 python3 -c 'import os, signal, sys, time
+fd = os.open(sys.argv[1], os.O_WRONLY | os.O_TRUNC)
+os.kill(int(sys.argv[3]), signal.SIGSTOP)
+while "deferred truncation" not in open(sys.argv[2]).read():
+    time.sleep(0.01)
+try:
+    os.close(fd)
+except OSError as error:
+    sys.exit(f"close failed: {error}")' "$work/stalled/slow" "$work/log" "$(server_pid relay)"
+kill -CONT "$(server_pid relay)"
+within 60 touch "$work/stalled/ready"
+unmount_host stalled
 unmount_host direct
 finish

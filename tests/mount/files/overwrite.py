@@ -1,8 +1,11 @@
 """overwrite.py MOUNTPOINT within_the_hold|after_the_hold|direct_readers|lock_files|follower: checks
 fs/open_files/overwrite_hold.h and value.h."""
 
+import ctypes
+import errno
 import fcntl
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -10,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 OVERWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 HANG_SECONDS = 120
+PR_SET_NO_NEW_PRIVS = 38
 
 
 def check(name, got, expected):
@@ -128,6 +132,52 @@ def commits():
     os.close(fd)
 
 
+def killed_writer():
+    write(b"41")
+    reader = os.open("f", os.O_RDONLY)
+    writer = subprocess.Popen(["sh", "-c", "echo ready; echo 42 >f"], stdout=subprocess.PIPE)
+    writer.stdout.readline()
+    # The writer's only remaining system calls that can sleep are those on the file.
+    while True:
+        with open(f"/proc/{writer.pid}/stat") as stat:
+            if stat.read().split()[2] != "R":
+                break
+    os.listdir(".")  # The daemon reads requests in order, so it now has that of the writer.
+    writer.terminate()
+    os.listdir(".")
+    os.close(reader)
+    writer.communicate()
+    check("an overwrite that is killed while it waits keeps the value", read(), b"41")
+
+
+def refused_truncations():
+    def truncate(name):
+        try:
+            return os.close(os.open(name, os.O_RDONLY | os.O_TRUNC))
+        except OSError as error:
+            return errno.errorcode[error.errno]
+
+    def without_new_privileges(function, *args):
+        """The flag belongs to the calling thread."""
+        assert ctypes.CDLL(None).prctl(PR_SET_NO_NEW_PRIVS, *map(ctypes.c_ulong, (1, 0, 0, 0))) == 0
+        return function(*args)
+
+    shutil.copy(shutil.which("sleep"), "sleep")
+    size, program = os.stat("sleep").st_size, subprocess.Popen(["./sleep", str(HANG_SECONDS)])
+    result = truncate("sleep")
+    program.kill()
+    program.wait()
+    check("a read-only open does not empty a running program", (result, os.stat("sleep").st_size), ("ETXTBSY", size))
+
+    write(b"precious")
+    result = elsewhere(without_new_privileges, truncate, "f")
+    check("with no_new_privs, a read-only open empties nothing", (result, read()), ("EACCES", b"precious"))
+    elsewhere(without_new_privileges, write, b"new")
+    check("with no_new_privs, an overwrite works", read(), b"new")
+    write()
+    check("with no_new_privs, O_TRUNC opens an empty file", elsewhere(without_new_privileges, truncate, "f"), None)
+
+
 def races():
     rounds = 400 // int(os.environ.get("SMALLER", 1))
     halves = [b"a" * 3, b"b" * 50, b"c" * 3000, b"d" * 9000]
@@ -185,6 +235,8 @@ def within_the_hold():
     readers_wait()
     writers_wait()
     commits()
+    killed_writer()
+    refused_truncations()
     races()
     races_on_an_empty_file()
     buffered_races()
