@@ -18,6 +18,7 @@ fs_sources += files(
   'reaper.c',
   'recheck.c',
   'replica_keys.c',
+  'statfs.c',
   'write.c',
   'xattr.c',
   'xattr_stored.c',
