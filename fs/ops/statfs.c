@@ -65,15 +65,38 @@ static void apply_limit(guint64 size_max, guint64 used, struct statvfs *st) {
   st->f_bavail = MIN(st->f_bavail, left);
 }
 
-void qfs_op_statfs(fuse_req_t req, fuse_ino_t ino) {
-  QfsFs *fs = fuse_req_userdata(req);
-  QfsEngineStatus *status = qfs_engine_status(fs->engine);
+/* Returns the bytes that one replica takes beyond its values. Garbage collection may free them. */
+static guint64 slack_bytes(const QfsEngineStatus *status) {
+  guint64 used = status->multihost != NULL ? status->multihost->db_used_bytes : 0;
+  for (guint i = 0; status->multihost == NULL && i < status->nodes; i++)
+    used += status->node[i].replica.bytes / MAX(status->replicas, 1);
+  return used - MIN(used, status->value_bytes);
+}
+
+static struct statvfs measure(QfsFs *fs, const QfsEngineStatus *status, guint64 extra_bytes) {
   struct statvfs st = {0};
   if (status->multihost != NULL)
     sum_etcd(status->multihost, fs->engine->config.etcd.chunks != NULL, &st);
   else
     sum_disks(status, &st);
+  st.f_bavail += extra_bytes / st.f_frsize;
   apply_limit(qfs_engine_setting(fs->engine, QFS_SETTING_SIZE), status->value_bytes, &st);
+  return st;
+}
+
+void qfs_op_statfs(fuse_req_t req, fuse_ino_t ino) {
+  QfsFs *fs = fuse_req_userdata(req);
+  QfsEngineStatus *status = qfs_engine_status(fs->engine);
+  const struct statvfs st = measure(fs, status, 0);
   qfs_engine_status_free(status);
   fuse_reply_statfs(req, &st);
+}
+
+gboolean qfs_fs_may_fit(QfsFs *fs, guint64 bytes) {
+  QfsEngineStatus *status = qfs_engine_status(fs->engine);
+  const struct statvfs st = measure(fs, status, slack_bytes(status));
+  /* A store that has not started knows no figures. */
+  const gboolean may_fit = status->recovering || bytes / st.f_frsize <= st.f_bavail;
+  qfs_engine_status_free(status);
+  return may_fit;
 }

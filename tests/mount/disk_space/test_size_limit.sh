@@ -15,6 +15,10 @@ value() { random_bytes "$1"; } # BYTES
 value 100000 >"$work/value"
 
 full="No space left on device"
+fails_with 1 "$full" "fallocate refuses a range that cannot fit" fallocate -l 5M "$mnt/reserved"
+is "$(stat -c %s "$mnt/reserved")" 0 "the refused file keeps its size"
+passes "fallocate accepts a range that fits" fallocate -l 4M "$mnt/reserved"
+rm "$mnt/reserved"
 written=0
 while [ "$written" -lt 60 ] && cat "$work/value" 2>"$work/error" >"$mnt/v$((written + 1))"; do
   written=$((written + 1))
