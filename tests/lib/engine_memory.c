@@ -161,6 +161,7 @@ static const QfsEngineOps memory_ops = {
 QfsEngine *qfs_memory_engine_new(void) {
   Memory *m = g_new0(Memory, 1);
   m->engine.ops = &memory_ops;
+  m->engine.config.store = (char *)"memory";
   m->engine.config.timeout_ms = 2000;
   m->engine.config.nodes = m->engine.config.replicas = 1;
   g_mutex_init(&m->lock);
