@@ -52,6 +52,7 @@ echo "# seed $SEED"
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-test-XXXXXX")
 mnt=$work/mnt
+export LIBMOUNT_UTAB=$work/utab # A mount namespace shares /run/mount/utab with the machine.
 store=$work/store
 mkdir "$mnt"
 points=0

@@ -6,6 +6,7 @@
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 #include "fs/daemon/remount.h"
+#include "fs/daemon/utab.h"
 #include "fs/daemon/watchdog.h"
 #include "fs/util/shell.h"
 #include "storage/os/process.h"
@@ -291,6 +292,8 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   const gboolean can_wait = watch.pidfd >= 0 && !lazy;
   /* Mount propagation may have removed the other mounts too. */
   stays_mounted = stays_mounted && !(can_wait && was_last_mount(mount, &watch));
+  if (stale)
+    qfs_utab_remove(path);
   if (stale || stays_mounted)
     qfs_mountpoint_remove_marked(path);
   g_autofree char *remaining = must_close && stays_mounted ? find_sibling(mount, FALSE) : NULL;
@@ -335,6 +338,8 @@ static int unmount_for_umount8(const QfsMount *mount, gboolean lazy, gboolean fo
     cli_error("%s", error->message);
     return CLI_FAILED;
   }
+  if (!answers) /* Otherwise the daemon does this when it ends. */
+    qfs_utab_remove(path);
   if (watch.pidfd < 0 || !was_last_mount(mount, &watch))
     return CLI_OK;
   if (!wait_for_end(watch.pidfd, path, watch.pid))
