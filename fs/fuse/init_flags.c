@@ -2,67 +2,61 @@
 #include "fs/fuse/init_flags.h"
 #include "fs/fuse/sharing.h"
 
+#include <fcntl.h>
 #include <linux/fuse.h>
-#include <sys/uio.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
-#if defined(FUSE_CAP_DIRECT_IO_ALLOW_MMAP) && defined(FUSE_CAP_HANDLE_KILLPRIV_V2)
+/* Bits of the flags2 field of INIT. A kernel ignores those that it does not know. */
+#define DIRECT_IO_ALLOW_MMAP (1u << (36 - 32))
+#define HAS_SYNCFS (1u << (44 - 32))
 
-void qfs_init_flags_install(QfsFs *fs) {}
+typedef struct {
+  struct fuse_out_header header;
+  struct fuse_init_out init;
+} Reply;
 
-void qfs_init_flags_request(const QfsFs *fs, struct fuse_conn_info *conn) {
-  conn->want |= conn->capable & FUSE_CAP_DIRECT_IO_ALLOW_MMAP;
-  if (fs->sharing->clears_setid)
-    conn->want |= conn->capable & FUSE_CAP_HANDLE_KILLPRIV_V2;
-  else
-    conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV_V2;
+void qfs_init_flags_refuse(struct fuse_conn_info *conn) {
+#ifdef FUSE_CAP_HANDLE_KILLPRIV_V2
+  conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV_V2;
+#endif
 #ifdef FUSE_CAP_OVER_IO_URING
   conn->want &= ~(unsigned)FUSE_CAP_OVER_IO_URING;
 #endif
 }
 
-#else
+/* Has libfuse serve `request` while a socket takes the place of the device. Returns FALSE if there is no
+ * reply. */
+static gboolean capture_reply(QfsFs *fs, const struct fuse_buf *request, Reply *out) {
+  const struct fuse_in_header *header = request->mem;
+  const int fd = fuse_session_fd(fs->se), device = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+  int ends[2];
+  if (device < 0)
+    return FALSE;
+  gboolean found = FALSE;
+  if (socketpair(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) == 0) {
+    dup3(ends[1], fd, O_CLOEXEC);
+    fuse_session_process_buf(fs->se, request);
+    dup3(device, fd, O_CLOEXEC);
+    /* Other messages are notifications, which mean nothing to the kernel before INIT. */
+    while (!found && read(ends[0], out, sizeof *out) > 0)
+      found = out->header.unique == header->unique;
+    close(ends[0]);
+    close(ends[1]);
+  }
+  close(device);
+  return found;
+}
 
-void qfs_init_flags_request(const QfsFs *fs, struct fuse_conn_info *conn) {}
-
-/* A bit of the flags2 field of INIT. */
-#define DIRECT_IO_ALLOW_MMAP (1u << (36 - 32))
-
-static void add_flags(QfsFs *fs, const struct fuse_out_header *header, const struct iovec *body) {
-  struct fuse_init_out *init = body->iov_base;
-  if (header->error != 0 || body->iov_len != sizeof *init)
-    return;
+int qfs_init_flags_serve(QfsFs *fs, const struct fuse_buf *request) {
+  Reply reply = {0};
+  if (!capture_reply(fs, request, &reply))
+    return errno;
   if (fs->sharing->clears_setid)
-    init->flags |= FUSE_HANDLE_KILLPRIV_V2;
-  if (init->flags & FUSE_INIT_EXT)
-    init->flags2 |= DIRECT_IO_ALLOW_MMAP;
+    reply.init.flags |= FUSE_HANDLE_KILLPRIV_V2;
+  if (reply.init.flags & FUSE_INIT_EXT)
+    reply.init.flags2 |= DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS;
+  reply.header.len = MIN(reply.header.len, sizeof reply);
+  /* ENOENT means that the filesystem was unmounted meanwhile. */
+  return write(fuse_session_fd(fs->se), &reply, reply.header.len) > 0 || errno == ENOENT ? 0 : errno;
 }
-
-static ssize_t write_reply(int fd, struct iovec *iov, int count, void *user_data) {
-  QfsFs *fs = user_data;
-  const struct fuse_out_header *header = iov[0].iov_base;
-  /* Notifications have a request ID of 0. The first message with another ID is the reply to
-   * INIT, because the kernel sends no other request before that reply. */
-  if (g_atomic_int_get(&fs->init_answered) || header->unique == 0)
-    return writev(fd, iov, count);
-  g_atomic_int_set(&fs->init_answered, 1);
-  if (count == 2)
-    add_flags(fs, header, &iov[1]);
-  return writev(fd, iov, count);
-}
-
-static ssize_t read_request(int fd, void *buffer, size_t len, void *user_data) {
-  return read(fd, buffer, len);
-}
-
-void qfs_init_flags_install(QfsFs *fs) {
-  const struct fuse_custom_io io = {.writev = write_reply, .read = read_request};
-  const int result = fuse_session_custom_io(fs->se, &io, fuse_session_fd(fs->se));
-  if (result == 0)
-    return;
-  g_warning("cannot install custom I/O handlers in libfuse, so mmap with MAP_SHARED will fail on "
-            "files that another process is overwriting: %s",
-            g_strerror(-result));
-}
-
-#endif

@@ -8,21 +8,21 @@
  * return, the kernel remembers that a file has no privileges and stops asking before each write. A
  * multi-host store does not use this flag, because another host may add privileges to a file.
  *
+ * HAS_SYNCFS makes the kernel pass syncfs(2) and sync(2) on (syncfs.h), if root has mounted.
+ *
  * OVER_IO_URING is refused, because libfuse would then serve requests in threads of its own, which
  * bypass the ordering that session.c provides.
  *
- * libfuse 3.17 has names for the first two flags. With an older version, this module intercepts
- * everything that libfuse writes and adds them to the reply. That is not possible with every
- * version, because libfuse 3.18.3 disables custom I/O by default.
+ * libfuse passes on only the flags that it knows, so this module intercepts its reply and adds them.
+ * libfuse's custom I/O cannot serve for that, because version 3.18.3 disables it by default.
  */
 #pragma once
 
 #include "fs/fuse/fs_private.h"
 
-/* Starts intercepting the output of libfuse, if it is too old to know the flags. Call this after
- * fuse_session_mount and before the first request is read. If libfuse refuses, this function logs
- * a warning and the mount works without the flags. */
-void qfs_init_flags_install(QfsFs *fs);
+/* Clears the flags in `conn` that libfuse must not request by itself. Call this from the handler of INIT. */
+void qfs_init_flags_refuse(struct fuse_conn_info *conn);
 
-/* Sets the flags in `conn`, if libfuse knows them. Call this from the handler of INIT. */
-void qfs_init_flags_request(const QfsFs *fs, struct fuse_conn_info *conn);
+/* Serves the INIT `request`. No other thread may read from the device meanwhile. Returns 0 or an errno
+ * value. */
+int qfs_init_flags_serve(QfsFs *fs, const struct fuse_buf *request);

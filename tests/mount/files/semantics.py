@@ -213,13 +213,11 @@ def not_in_the_store():
     os.close(fd)
     os.close(other)
     before = metric("fsync"), metric("fsyncdir")
-    subprocess.check_call(["sync", "-f", "k"])
-    none = metric("fsync"), metric("fsyncdir")
     subprocess.check_call(["sync", "k", "."])
     point(
-        none == before and (metric("fsync"), metric("fsyncdir")) == (before[0] + 1, before[1] + 1),
-        "sync FILE and sync DIRECTORY reach the daemon, but syncfs(2) does not",
-        (before, none),
+        (metric("fsync"), metric("fsyncdir")) == (before[0] + 1, before[1] + 1),
+        "sync FILE and sync DIRECTORY reach the daemon",
+        before,
     )
 
 

@@ -6,7 +6,7 @@ further_sources = {
 }
 names = [
   'control', 'dir_page', 'errno_map', 'events', 'hot_keys', 'log', 'mount_users', 'options', 'snapshots', 'suggest',
-  'top_frame', 'verdict', 'version_order', 'xattrs']
+  'syncfs', 'top_frame', 'verdict', 'version_order', 'xattrs']
 foreach name : names
   unit_programs += {name: executable('test_' + name, 'test_' + name + '.c', further_sources.get(name, []), dependencies: fs_dep)}
 endforeach
