@@ -2,6 +2,7 @@
  * watchdog.h. */
 #include "fs/daemon/watchdog.h"
 
+#include "fs/daemon/last_invalidation.h"
 #include "fs/daemon/remount.h"
 #include "storage/os/process.h"
 
@@ -119,7 +120,7 @@ static int receive_descriptor(int channel) {
   return fd;
 }
 
-G_GNUC_NORETURN static void watch(int channel, pid_t parent) {
+G_GNUC_NORETURN static void watch(int channel, pid_t parent, QfsInodeList *inodes) {
   sigset_t set;
   sigfillset(&set);
   sigprocmask(SIG_SETMASK, &set, NULL);
@@ -131,6 +132,7 @@ G_GNUC_NORETURN static void watch(int channel, pid_t parent) {
   const int abort_fd = receive_descriptor(STDIN_FILENO);
   if (abort_fd < 0)
     _exit(0);
+  const int device = receive_descriptor(STDIN_FILENO);
   const int listens_at = receive_descriptor(STDIN_FILENO);
   dup2(abort_fd, STDIN_FILENO);
   close(abort_fd);
@@ -140,9 +142,11 @@ G_GNUC_NORETURN static void watch(int channel, pid_t parent) {
   if (getppid() == parent)
     while (sigwait(&set, &number) != 0)
       ;
+  shutdown(listens_at, SHUT_RDWR);
+  if (device >= 0 && inodes != NULL)
+    qfs_last_invalidation_run(device, inodes);
   while (write(STDIN_FILENO, "1", 1) < 0 && errno == EINTR)
     ;
-  shutdown(listens_at, SHUT_RDWR);
   _exit(0);
 }
 
@@ -151,25 +155,35 @@ QfsWatchdog qfs_watchdog_start(void) {
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
     return (QfsWatchdog){.channel = -1};
   const pid_t parent = getpid();
+  QfsInodeList *inodes = qfs_inode_list_new();
   const pid_t child = fork();
   if (child == 0)
-    watch(ends[1], parent);
+    watch(ends[1], parent, inodes);
   close(ends[1]);
-  return (QfsWatchdog){.process = child, .channel = ends[0]};
+  return (QfsWatchdog){.process = child, .channel = ends[0], .inodes = inodes};
 }
 
-gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at) {
-  const int fd = minor != 0 && watchdog->process > 0 ? open_abort(minor) : -1;
+gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, const QfsOwnMount *own, int listens_at) {
+  const int fd = own->minor != 0 && watchdog->process > 0 ? open_abort(own->minor) : -1;
   const gboolean ok = fd >= 0 && send_descriptor(watchdog->channel, fd) &&
+                      send_descriptor(watchdog->channel, own->device) &&
                       (listens_at < 0 || send_descriptor(watchdog->channel, listens_at));
   if (fd >= 0)
     close(fd);
   if (watchdog->channel >= 0)
     close(watchdog->channel);
   watchdog->channel = -1;
-  if (!ok && watchdog->process > 0)
-    waitpid(watchdog->process, NULL, 0);
+  if (!ok)
+    qfs_watchdog_finish(watchdog);
   return ok;
+}
+
+void qfs_watchdog_finish(QfsWatchdog *watchdog) {
+  if (watchdog->channel >= 0 || watchdog->process <= 0)
+    return;
+  if (waitpid(watchdog->process, NULL, WNOHANG) == 0 && kill(watchdog->process, SIGUSR1) == 0)
+    waitpid(watchdog->process, NULL, 0);
+  watchdog->process = 0;
 }
 
 /* --- cleaning up when the watchdog was killed too --- */
@@ -189,7 +203,10 @@ static void abort_connection(guint minor, int daemon) {
   int fd = open_abort(minor);
   if (fd < 0)
     return;
-  if (is_mount_of(minor, daemon) && write(fd, "1", 1) != 1)
+  const gboolean is_ours = is_mount_of(minor, daemon);
+  /* A watchdog that is still alive needs the connection for this long. */
+  g_usleep(QFS_LAST_INVALIDATION_US);
+  if (is_ours && write(fd, "1", 1) != 1)
     g_debug("cannot abort FUSE connection %u: %s", minor, g_strerror(errno));
   close(fd);
 }

@@ -13,17 +13,21 @@
  */
 #pragma once
 
+#include "fs/daemon/inode_list.h"
+#include "fs/daemon/own_mount.h"
+
 #include <glib.h>
 #include <sys/types.h>
 
 /* The watchdog, a child process that waits for the thread that started it to end. When the
- * daemon exits for any reason, the watchdog immediately aborts the FUSE connection and releases
- * the metrics port, and then exits. After an orderly unmount this has no effect. The watchdog
- * keeps no other files open. */
+ * daemon exits for any reason, the watchdog releases the metrics port, empties the kernel's cache
+ * (last_invalidation.h), aborts the FUSE connection, and exits. After an orderly unmount this has no
+ * effect. The watchdog keeps no other files open. */
 typedef struct {
   pid_t process; /* PID of the watchdog; 0 or negative if there is none. */
   /* Socket over which the daemon sends descriptors to the watchdog, or -1. */
   int channel;
+  QfsInodeList *inodes; /* The daemon lists its inodes here. May be NULL. */
 } QfsWatchdog;
 
 /* Forks the watchdog. Call this from the main thread before other threads exist and before any
@@ -32,10 +36,15 @@ typedef struct {
 QfsWatchdog qfs_watchdog_start(void);
 
 /* Tells the watchdog which FUSE connection to abort and which socket to shut down when the
- * daemon exits. `minor` is the mount's minor device number, and `listens_at` is the listening
- * socket of the metrics server, or -1. Returns FALSE on failure, typically for lack of
+ * daemon exits. `listens_at` is the listening socket
+ * of the metrics server, or -1. Returns FALSE on failure, typically for lack of
  * permission to open the connection's abort file. The watchdog has then exited. */
-gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at);
+gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, const QfsOwnMount *own, int listens_at);
+
+/* Makes the watchdog act as if the daemon had exited, and waits for it. The watchdog has a descriptor of
+ * /dev/fuse, so the connection does not end when the daemon closes its own. Does nothing before
+ * qfs_watchdog_watch. */
+void qfs_watchdog_finish(QfsWatchdog *watchdog);
 
 /* Aborts the connection of every quorumfs mount whose daemon is dying, in case the watchdog was
  * killed too. The mount and umount commands call this before they access any mount point.

@@ -58,5 +58,6 @@ int qfs_init_flags_serve(QfsFs *fs, const struct fuse_buf *request) {
     reply.init.flags2 |= DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS;
   reply.header.len = MIN(reply.header.len, sizeof reply);
   /* ENOENT means that the filesystem was unmounted meanwhile. */
-  return write(fuse_session_fd(fs->se), &reply, reply.header.len) > 0 || errno == ENOENT ? 0 : errno;
+  return write(fuse_session_fd(fs->se), &reply, reply.header.len) > 0 || errno == ENOENT ? 0
+                                                                                         : errno;
 }
