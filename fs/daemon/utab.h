@@ -10,6 +10,6 @@
 /* Lists the mount point `path`, if the helper is installed. */
 void qfs_utab_add(const char *path);
 
-/* Removes that entry, and the one that mount(8) has added for the same mount, because umount(8) leaves
- * this to its helper. Does nothing while a store is mounted at `path`. */
+/* Removes that entry, and the one that mount(8) has added for the same mount, because umount(8) removes
+ * only one. Does nothing while a store is mounted at `path`. */
 void qfs_utab_remove(const char *path);
