@@ -34,7 +34,7 @@ void control_add_incomplete(JsonBuilder *json, const QfsControl *control, gboole
   guint files, unrecorded;
   g_auto(GStrv) paths = report(control, with_names, &files, &unrecorded);
   status_add_number(json, "incomplete_files", files);
-  status_add_number(json, "incomplete_unrecorded", unrecorded);
+  status_add_number(json, "unstored_files", unrecorded);
   json_builder_set_member_name(json, "incomplete_names");
   json_builder_begin_array(json);
   for (char **path = paths; *path != NULL; path++)

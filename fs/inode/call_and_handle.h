@@ -157,6 +157,7 @@ typedef struct {
   gint64 emptied_ns;
   /* TRUE if root opened the file, so that truncation preserves the set-id bits. */
   gboolean keeps_setid;
+  gboolean is_postponed; /* An outage has kept it from being stored. */
   /* Sequence number in fs->open_files->closed_handles if the handle's RELEASE has blocked the inode
    * until the deferred truncation is stored, and otherwise 0. */
   guint64 close_number;

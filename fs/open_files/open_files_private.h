@@ -16,6 +16,8 @@ struct QfsOpenFilesState {
   GQueue closed_handles;
   /* Under lock: sequence number of the handle that was added to `closed_handles` last. */
   guint64 last_close_number;
+  /* Under lock: the truncations that wait for the end of an outage, or that an unmount has given up. */
+  guint postponed_truncations;
   /* Under lock: the handles that have an overwrite hold, earliest deadline first
    * (fs/open_files/overwrite_hold.h). */
   GQueue overwrite_holds;

@@ -119,15 +119,15 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   return result == 1;
 }
 
-/* Waits until the daemon has stored the refused pages of closed files, or else which of them are missing.
- * Returns FALSE if some files are still known to be incomplete only in its memory. */
+/* Waits until the daemon has stored its postponed truncations, and the refused pages of closed files or
+ * else which of them are missing. Returns FALSE if some of that is still only in its memory. */
 static gboolean await_recorded_losses(const QfsMount *mount) {
   g_autoptr(CliStore) store = cli_store_at(mount->path);
   const gint64 until_us = g_get_monotonic_time() + RECORDING_TIMEOUT_US;
   for (;; g_usleep(20000)) {
     g_autoptr(JsonParser) parser = json_parser_new();
     JsonObject *status = cli_read_status(store, parser, NULL);
-    if (status == NULL || cli_number(status, "incomplete_unrecorded") == 0)
+    if (status == NULL || cli_number(status, "unstored_files") == 0)
       return TRUE;
     if (g_get_monotonic_time() > until_us)
       return FALSE;
@@ -137,13 +137,13 @@ static gboolean await_recorded_losses(const QfsMount *mount) {
 static int report_unrecorded_losses(const QfsMount *mount, gboolean is_unmounted) {
   g_autofree char *path = qfs_shell_word(mount->path), *program = qfs_shell_program();
   if (is_unmounted)
-    cli_error("%s: unmounted, but the store could not record that some files are incomplete, so "
-              "they will show older bytes or zeros; the log names them",
+    cli_error("%s: unmounted, but the store could not record a truncation or the changes of a "
+              "mapping, so some files will show older bytes or zeros; the log names them",
               mount->path);
   else
-    cli_error("cannot unmount %s: some files are incomplete, and the store has yet to record that; "
-              "make it writable, or delete the files that '%s status' names; to unmount anyway, "
-              "run: %s umount --lazy %s",
+    cli_error("cannot unmount %s: the store has yet to record a truncation, or that a file is "
+              "incomplete; make it writable, or delete the files that '%s status' names; to "
+              "unmount anyway, run: %s umount --lazy %s",
               mount->path, program, program, path);
   return CLI_FAILED;
 }

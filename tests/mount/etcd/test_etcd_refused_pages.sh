@@ -27,7 +27,7 @@ sys.exit(member.getresponse().status != 200)
 END
 }
 free_etcd() { etcd_ctl alarm disarm >/dev/null && within 120 can_write; }
-is_settled() { host_shows a '.incomplete_unrecorded == 0'; }
+is_settled() { host_shows a '.unstored_files == 0'; }
 overwrite() { head -c "$page" /dev/zero | tr '\0' b | dd of="$1" bs="$page" conv=notrunc status=none; }
 
 for name in saved missing changed changed_later; do

@@ -10,7 +10,7 @@ mount_store || exit 1
 stop_nodes() { "$QUORUMFS" nodes -q "$mnt" 1 2 3 crash; }
 start_nodes() { "$QUORUMFS" nodes -q "$mnt" 1 2 3 up && within 120 can_write; }
 can_write() { head -c 200000 /dev/zero | tr '\0' x >"$mnt/probe"; }
-is_recorded() { [ "$(status_number incomplete_unrecorded)" = 0 ]; }
+is_recorded() { [ "$(status_number unstored_files)" = 0 ]; }
 remount() { "$QUORUMFS" umount -q "$mnt" && reap "$daemon" && mount_store; }
 pages_of() { for n in "${@:2}"; do page_of "$1" "$n"; done | paste -sd ' '; }
 overwrite() { # FILE OFFSET LENGTH
@@ -103,6 +103,29 @@ kill -TERM "$daemon"
 reap "$daemon"
 is $? 1 "a daemon that stops without that record exits with 1"
 passes "its log names the file" grep -q "'unrecorded' is incomplete, and the store could not record" "$work/log"
+mount_store || exit 1
+
+# ---- a truncation that an outage has postponed ----
+
+truncate_into_outage() {
+  echo old >"$mnt/emptied"
+  { stop_nodes >/dev/null; } >"$mnt/emptied"
+  within 60 has_unstored_file
+}
+has_unstored_file() { [ "$(status_number unstored_files)" = 1 ]; }
+unmount_store
+mount_store overwrite_wait=10m || exit 1
+truncate_into_outage
+fails_with 1 "has yet to record" "umount refuses to forget a truncation" "$QUORUMFS" umount "$mnt"
+start_nodes
+passes "it unmounts after the outage" "$QUORUMFS" umount -q "$mnt"
+reap "$daemon"
+mount_store overwrite_wait=10m || exit 1
+is "$(stat -c %s "$mnt/emptied")" 0 "the file is then empty"
+truncate_into_outage
+kill -TERM "$daemon"
+reap "$daemon"
+is $? 1 "a daemon that stops without storing a truncation exits with 1"
 mount_store || exit 1
 
 # ---- SQLite ----
