@@ -155,6 +155,7 @@ struct QfsCoordinator {
 
   struct QfsRequestsState *requests;
   struct QfsDirectories *directories;
+  struct QfsRemovalTimes *removal_times;
   struct QfsRepairs *repair;
   struct QfsScrubState *scrub;
   struct QfsRebalanceState *rebalance;

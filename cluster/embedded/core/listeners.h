@@ -52,6 +52,8 @@ typedef struct {
   QfsListeners node_evicted;
   /* The surviving nodes have taken over what remains of the keys that lost all their replicas. */
   QfsListeners losses_accepted;
+  /* A sync round may be about to tell the nodes the durable mark. */
+  QfsListeners round_starting;
   QfsListeners durable_mark;  /* A sync round has succeeded. */
   QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
   /* A file is about to be deleted or overwritten, and its old version may go to the trash. */

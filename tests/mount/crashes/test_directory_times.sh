@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goal: if a new name survives kill -9, so do the times of its directory. Programs that skip unchanged directories
-# would otherwise never find the name.
+# would otherwise never find the name. On the embedded engine, the same holds for a removal.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 request_timeout_ms=60000
@@ -47,5 +47,34 @@ for dir in "${changed[@]}"; do
 done
 is "$(stat -c %.9Y "$mnt/explicit")" "$past.123456789" "a time that was set after the change stays exact"
 is "$(stat -c %Y "$mnt/overwrite")" "$past" "a put over an existing key leaves the time alone"
+
+# Over etcd, a removal may not advance the times if its host dies (S107).
+if ! is_over_etcd; then
+  removed=(rm rmdir delete expiry unlink chmod moved)
+  for dir in rm rmdir delete expiry unlink chmod moving kept; do
+    mkdir -p "$mnt/gone/$dir/sub" && echo old >"$mnt/gone/$dir/old"
+  done
+  ln "$mnt/gone/unlink/old" "$mnt/gone/other"
+  touch -d "@$past" "$mnt/gone"/* "$mnt/gone/rm/sub"
+  within 10 is_after "$EPOCHSECONDS"
+
+  began=$EPOCHSECONDS
+  "$QUORUMFS" put --ttl 1s "$mnt/gone/expiry/old" new >/dev/null
+  within 10 test ! -e "$mnt/gone/expiry/old"
+  rm "$mnt/gone"/{rm,unlink,chmod,moving,kept}/old
+  rmdir "$mnt/gone/rmdir/sub"
+  "$QUORUMFS" delete "$mnt/gone/delete/old" >/dev/null
+  chmod 700 "$mnt/gone/chmod"
+  mv "$mnt/gone/moving" "$mnt/gone/moved"
+  touch -d "@$past.123456789" "$mnt/gone/kept"
+  kill_daemon
+  mount_store || exit 1
+
+  for dir in "${removed[@]}"; do
+    passes "the times of a directory survive with a removal: $dir" is_dated "$mnt/gone/$dir"
+  done
+  is "$(stat -c %.9Y "$mnt/gone/kept")" "$past.123456789" "a time that was set after the removal stays exact"
+  is "$(stat -c %Y "$mnt/gone/rm/sub")" "$past" "a directory that has lost no name keeps its time"
+fi
 unmount_store
 finish

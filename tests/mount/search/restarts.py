@@ -54,7 +54,7 @@ class Trial(harness.Trial):
         with open(os.open(self.top / path, os.O_WRONLY | os.O_CREAT), "wb", buffering=0) as file:
             if path not in self.model.files:
                 self.model.change({path: b""})  # S52
-                self.model.name_added(path, began)
+                self.model.name_changed(path, began)
             offset = len(self.model.files[path]) if offset is None else offset
             expect("the length of a write", os.pwrite(file.fileno(), data, offset), size)
         self.model.write(path, offset, data)
@@ -63,7 +63,7 @@ class Trial(harness.Trial):
         began, text = this_second(), self.data.randbytes(4).hex()
         must(QUORUMFS, "put", self.top / path, text)
         if path not in self.model.files:
-            self.model.name_added(path, began)
+            self.model.name_changed(path, began)
         self.model.put(path, text.encode())
 
     def truncate(self, path, size):
@@ -73,14 +73,14 @@ class Trial(harness.Trial):
 
     def rename(self, old, new):
         if old in self.model.files:
-            self.model.name_removed(old, this_second())
-            self.model.name_added(new, this_second())
+            self.model.name_changed(old, this_second())
+            self.model.name_changed(new, this_second())
             os.rename(self.top / old, self.top / new)
             self.model.rename(old, new)
 
     def unlink(self, path):
         if path in self.model.files:
-            self.model.name_removed(path, this_second())
+            self.model.name_changed(path, this_second())
             os.unlink(self.top / path)
             self.model.change({path: None})
 
@@ -93,11 +93,10 @@ class Trial(harness.Trial):
 
     def unmount(self):
         self.store.unmount()
-        self.model.unmounted()
+        self.model.synced()
 
     def kill(self):
         self.store.crash()
-        self.model.killed()
         harness.counts["kills"] += 1
 
     # ---- Steps between mounts ----

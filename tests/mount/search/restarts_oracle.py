@@ -14,7 +14,6 @@ class Model:
         self.identities = [{}]  # For each state, a token per path, which a file keeps through writes and renames.
         self.has_lost_power = False
         self.dates = {}  # The second that the times of each directory have reached.
-        self.dates_after_kill = {}
         self.dates_after_power_failure = {}
 
     @property
@@ -37,28 +36,16 @@ class Model:
         old = self.files[path]
         self.change({path: old[:offset].ljust(offset, b"\0") + data + old[offset + len(data) :]})  # S23
 
-    def name_added(self, path, second):
-        directory = os.path.dirname(path)
-        self.dates[directory] = self.dates_after_kill[directory] = second  # S136
-
-    def name_removed(self, path, second):
-        self.dates[os.path.dirname(path)] = second  # S107: after a crash, a removal can leave the times unchanged.
+    def name_changed(self, path, second):
+        self.dates[os.path.dirname(path)] = second  # S107 and S136
 
     def synced(self):
         del self.states[:-1], self.identities[:-1]  # S3
-        self.dates_after_power_failure = dict(self.dates_after_kill)
-
-    def unmounted(self):
-        self.dates_after_kill = dict(self.dates)
-        self.synced()
-
-    def killed(self):
-        self.dates = dict(self.dates_after_kill)
+        self.dates_after_power_failure = dict(self.dates)
 
     def lost_power(self):
         self.has_lost_power = True
-        self.dates_after_kill = dict(self.dates_after_power_failure)
-        self.killed()
+        self.dates = dict(self.dates_after_power_failure)
 
     def check_files(self, found):
         allowed = self.states if self.has_lost_power else [self.files]  # S4 and S1

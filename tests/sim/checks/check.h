@@ -152,8 +152,8 @@ void sim_check_content(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *dat
 
 /* Checks the times of the directory to which the acknowledged `op` has added the name `key`. */
 void sim_check_directory_times(Sim *sim, const SimOp *op, const SimKey *key);
-/* Returns TRUE if `record` is a directory with the mtime of an operation that tried to add a name to
- * it. Such a version counts as written by the operation that set its other attributes. */
+/* Returns TRUE if `record` is a directory with the mtime of an operation that tried to add or remove
+ * one of its names. Such a version counts as written by the operation that set its other attributes. */
 gboolean sim_is_dated_version(const Sim *sim, const SimKey *key, const QfsRecord *record);
 
 /* Checks a change notification. The coordinator calls this function for every change. */

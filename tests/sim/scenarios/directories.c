@@ -421,6 +421,14 @@ static gboolean has_changed_a_disk(Harness *harness, gconstpointer before) {
   return harness_disk_changes(harness) != *(const guint64 *)before;
 }
 
+static gboolean is_quiet(Harness *harness, gconstpointer unused) {
+  return qfs_coordinator_is_quiet(harness->coordinator);
+}
+
+static gboolean serves_all(Harness *harness, gconstpointer unused) {
+  return qfs_coordinator_serves_all_it_can(harness->coordinator);
+}
+
 static void test_times_survive_a_kill_with_the_name(void) {
   /* The daemon is killed after each change of a disk. The directory's nodes are the slower ones. */
   Dating dating = dating_begin();
@@ -467,7 +475,34 @@ static void test_removal_stores_no_times(void) {
   dating_end(&dating);
 }
 
+static void assert_removal_is_dated(const Dating *dating, gboolean loses_power) {
+  Harness *copy = harness_copy(dating->harness, loses_power);
+  g_assert_true(harness_start(copy));
+  harness_run_until(copy, serves_all, NULL);
+  g_assert_cmpuint(harness_number_at(copy, dating->file), ==, 0);
+  g_assert_cmpint(mtime_of(copy, dating->dir), >, dating->old_ns);
+  harness_free(copy);
+}
+
+static void test_times_survive_a_crash_with_a_removal(void) {
+  Dating dating = dating_begin();
+  g_assert_cmpint(harness_put(dating.harness, dating.file, "value"), ==, QFS_OK);
+  harness_run_until(dating.harness, is_quiet, NULL);
+  QfsRequest *removal = qfs_request_new(QFS_REQUEST_REMOVE, dating.file, NULL, NULL);
+  removal->dates_directories = TRUE;
+  g_assert_cmpint(harness_wait(dating.harness, removal), ==, QFS_OK);
+  assert_removal_is_dated(&dating, FALSE);
+  sync_key(dating.harness, dating.file);
+  assert_removal_is_dated(&dating, TRUE);
+  /* Once the nodes know that the removal is durable, no recovery finds its tombstone. */
+  harness_run_until(dating.harness, is_quiet, NULL);
+  assert_removal_is_dated(&dating, TRUE);
+  dating_end(&dating);
+}
+
 void add_directories_scenarios(void) {
+  harness_add("/directories/times-survive-a-crash-with-a-removal",
+              test_times_survive_a_crash_with_a_removal);
   harness_add("/directories/times-survive-a-kill-with-the-name",
               test_times_survive_a_kill_with_the_name);
   harness_add("/directories/times-survive-a-power-failure-with-a-synced-name",
