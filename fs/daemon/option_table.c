@@ -214,6 +214,15 @@ static gboolean names_host(const QfsOption *option, const char *value) {
              : option->kind == PATH && option->describes_store && matches("^[^/]+:/", value);
 }
 
+/* Returns TRUE if the directory of the store or of a node begins with something that only a shell or
+ * an editor would have removed: a straight or curly quote, a byte-order mark, a space, a variable or
+ * ~USER. It would otherwise silently become a relative path. */
+static gboolean has_stray_start(const QfsOption *option, const char *value) {
+  return (option->kind == NODE_DIRECTORY || (option->kind == PATH && option->describes_store)) &&
+         g_regex_match_simple("^([\"'`$\\s]|~[^/]|\\xe2\\x80[\\x98-\\x9f]|\\xef\\xbb\\xbf)", value,
+                              G_REGEX_RAW, 0);
+}
+
 static gboolean check_value(const QfsOption *option, const char *name, const char *value,
                             GError **error) {
   if (option->argument == NULL)
@@ -224,6 +233,13 @@ static gboolean check_value(const QfsOption *option, const char *name, const cha
     return qfs_option_fail(error, "option %s= must not contain a secret: %s", name, option->advice);
   if (option->form != NULL && !matches(option->form, value))
     return qfs_option_fail(error, "invalid option %s=: expected %s", name, option->expected);
+  if (has_stray_start(option, value))
+    return qfs_option_fail(
+        error,
+        "invalid option %s=%s: quotes, a byte-order mark, spaces, $VARIABLE and ~USER are "
+        "not interpreted at the start of a path; give the plain path (in fstab, a space is "
+        "\\040), or put './' before a local name",
+        name, value);
   if (names_host(option, value))
     return qfs_option_fail(error,
                            "invalid option %s=%s: nodes are local directories; to use several "

@@ -1,0 +1,77 @@
+#!/usr/bin/env bash
+# Goal: a mount does not silently create an empty store in place of the one that the user means.
+. "$(dirname "$0")/../../lib/tap.sh"
+cd "$work" && mkdir home first second disk away || exit 1
+export HOME=$work/home
+unset XDG_DATA_HOME XDG_STATE_HOME
+ln -s "$QUORUMFS" mount.fuse.quorumfs
+helper=$work/mount.fuse.quorumfs
+
+# visit COMMAND...: runs a command that mounts on $mnt, prints its messages and the keys, adds a key, and unmounts.
+visit() {
+  "$@" 2>&1 || return
+  status_number pid >>"$work/pids"
+  ls "$mnt" && echo value >"$mnt/key"
+  "$QUORUMFS" umount -q "$mnt"
+}
+visit_store() { visit "$QUORUMFS" mount -q -o "store=$1" "$mnt"; }
+# refuses PART NAME COMMAND...: checks that a command that would mount on $mnt is refused. The helper
+# exits with 1 then, as mount(8) expects.
+refuses() {
+  local status=2
+  [ "$3" != "$helper" ] || status=1
+  fails_with $status "$@"
+  ! is_mounted || "$QUORUMFS" umount -q "$mnt"
+}
+
+before=$(ls -A)
+for path in "\"$store\"" "'$store'" '“'"$store"'”' $'\xef\xbb\xbf'"$store" " $store" "\$HOME/store" "~alice/store"; do
+  refuses "give the plain path" "the source ${path//$work/} is refused" "$helper" "$path" "$mnt"
+done
+refuses "give the plain path" "a node's path in quotes is refused" "$helper" "$store" "$mnt" -o "node1=\"$work/node\""
+refuses "ends in white space" "a carriage return does not select a new store" "$helper" "$store"$'\r' "$mnt"
+refuses "give the absolute path" "a relative source creates no store" "$helper" srv/kv "$mnt"
+refuses "give the absolute path" "nor does a relative store= in fstab" "$helper" kv "$mnt" -o store=kv
+refuses "not an absolute path" "a relative HOME gives no default store" env HOME=home "$QUORUMFS" mount "$mnt"
+is "$(ls -A . home)" "$(printf '.:\n%s\n\nhome:' "$before")" "the refused mounts create nothing"
+is "$(visit "$helper" './"kv' "$mnt"; visit_store './"kv')" key "./ allows any local name"
+is "$(visit_store local/kv; visit "$helper" local/kv "$mnt")" key "a relative source finds an existing store"
+
+visit_default() { visit env -C "$1" XDG_DATA_HOME=data "$QUORUMFS" mount -q "$mnt"; }
+is "$(visit_default first; visit_default second)" key "a relative XDG_DATA_HOME is ignored"
+mkdir first/data && mv home/.local/share/quorumfs first/data
+refuses "$work/first/data/quorumfs/default" "a store below a relative XDG_DATA_HOME is not passed over" \
+  env -C first XDG_DATA_HOME=data "$QUORUMFS" mount "$mnt"
+
+needs_root "a store whose disk is not mounted" || finish
+mount -t tmpfs -o size=256m none disk && mkdir disk/v2 && ln -s v2 disk/current && ln -s disk link || exit 1
+is "$(visit_store disk/store; visit_store link/current/store)" "" "the first mounts on a disk are silent"
+mount --bind disk away && umount disk
+for path in disk/store link/store link/current/store disk/v2/store; do
+  refuses "disk at $work/disk, which is not mounted" "$path is not created again while its disk is away" \
+    "$QUORUMFS" mount -o "store=$path" "$mnt"
+done
+refuses "which is not mounted" "nor does fstab create it" "$helper" "$work/disk/store" "$mnt"
+is "$(ls -A disk)" "" "nothing is written below the disk's mount point"
+mount --bind away disk
+is "$(visit_store disk/store)" key "the store returns with its disk"
+rm -r disk/store
+is "$(visit_store disk/store; echo $?)" 0 "a deleted store can be created again"
+umount disk && mount -t tmpfs -o size=256m none disk
+has "$(visit_store disk/store)" "creating a new, empty store" "a quiet mount says that the disk is another one"
+umount disk away
+rm "$(visit_store disk/store | sed -n 's/.* delete \(.*\) to allow a new store/\1/p')"
+is "$(visit_store disk/store; echo $?)" 0 "deleting the note that the error names allows a new store"
+
+mkdir bound && mount --bind second bound && visit_store bound/store && umount bound
+refuses "which is not mounted" "a bind mount counts as a disk" "$QUORUMFS" mount -o store=bound/store "$mnt"
+mount --bind home home && visit_store home/store && umount home && rm -r home/store
+is "$(visit_store home/store; echo $?)" 0 "a container's mount of the home directory does not"
+[ -n "${IN_NAMESPACE-}" ] || finish # The rest covers /etc/passwd.
+mkdir guest && chown 12345 guest && mount -t tmpfs -o size=256m none disk
+printf 'root:x:0:0::%s:/bin/sh\n' "$work/home" >passwd && mount --bind passwd /etc/passwd
+HOME=$work/guest visit_store disk/other
+umount /etc/passwd disk
+is "$(ls -A guest)" "" "root leaves no note in another user's home"
+refuses "which is not mounted" "it uses its own home instead" "$QUORUMFS" mount -o store=disk/other "$mnt"
+finish
