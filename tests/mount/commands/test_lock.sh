@@ -39,12 +39,52 @@ passes "neither a write to the file nor the end of --wait stops the command" \
 if is_timed; then
   is "$(lock "$mnt/k" bash -c 'echo piped > >(sleep 0.2; cat)' 2>&1)" piped "a helper may finish after the command"
 fi
-started=$(now_ms)
-has "$(lock "$mnt/k" sh -c 'sleep 600 >/dev/null 2>&1 & echo $! >"$0"' "$work/left" 2>&1)" "left processes running" \
-  "what a command leaves running is reported"
-passes "it first gets two seconds to finish" test "$(now_ms)" -ge $((started + 2000))
-is "$(getfattr -d "$mnt/k" 2>&1)" "" "it does not delay the next holder"
-kill "$(cat "$work/left")"
+
+# ---- what a successful command leaves running ----
+leave_service() { # [OPTION]: the pipe would stay open if a detached process kept the caller's descriptors.
+  local said
+  said=$(lock "$@" "$mnt/k" sh -c 'sleep 600 >/dev/null 2>&1 7>&- & echo $! >"$0"' "$work/left" 2>&1 7>&1; echo $?)
+  service=$(cat "$work/left") && echo "$service" >>"$work/pids"
+  [ "$said" = 0 ] && alive "$service"
+}
+holder_pid() { getfattr --absolute-names --only-values -n user.lock-holder "$mnt/k" | cut -d' ' -f2; }
+names_a_process() { alive "$(holder_pid)"; }
+is_free() { flock -n "$mnt/k" true; }
+
+leave_service
+is $? 0 "lock returns while a service runs on"
+is "$(lock -n "$mnt/k" true; echo $?)" 123 "the service keeps the lock"
+passes "the file names the detached supervisor" within 60 names_a_process
+kill "$service"
+is "$(flock -w 60 "$mnt/k" getfattr -d "$mnt/k" 2>&1; echo $?)" 0 "the service's end unlocks, and leaves no mark"
+
+leave_service && rm "$mnt/k"
+passes "a service is stopped when its lock is lost" within 60 dead "$service"
+leave_service && within 60 names_a_process && kill "$(holder_pid)"
+passes "it is also stopped with its supervisor" within 60 dead "$service"
+
+leave_service && within 60 names_a_process
+supervisor=$(holder_pid)
+guard=$(ps -o ppid= -p "$supervisor" | xargs)
+kill -KILL "$guard" "$supervisor" && within 60 dead "$guard" && within 60 dead "$supervisor"
+is "$(is_free; echo $?)" 1 "it keeps the lock if both processes of lock are killed"
+kill "$service"
+
+leave_service -o
+passes "with -o, a service holds nothing" is_free
+kill "$service"
+mkfifo "$work/go"
+lock "$mnt/k" python3 -c 'import os, sys, time
+if os.fork() == 0:
+    print(os.getpid(), file=open(sys.argv[1], "w"), flush=True)
+    open(sys.argv[2]).read()
+    os.closerange(0, 1024)
+    time.sleep(600)' "$work/agent" "$work/go" >/dev/null 2>&1
+within 60 names_a_process && supervisor=$(holder_pid) && : >"$work/go"
+passes "an agent that closes its descriptors gives the lock up" within 60 is_free
+within 60 dead "$supervisor"
+passes "it is not stopped" kill "$(cat "$work/agent")"
+
 contend "$mnt"{,,,}{,,,,}
 
 for signal in TERM HUP INT; do
@@ -117,6 +157,11 @@ dd if=/dev/zero of="$work/stalled" bs=4096 oflag=nonblock 2>/dev/null
 timeout -s KILL 60 "$QUORUMFS" lock "$mnt/stalled" sh -c 'sleep 90 & exit 3' 2>&"$stalled"
 is $? 3 "a blocked standard error does not keep the lock after a failure"
 exec {stalled}>&-
+unmount_store
+
+mount_store || exit 1
+touch "$mnt/k" && "$QUORUMFS" nodes -q "$mnt" 1 2 3 crash
+fails_with 125 "Host is down" "an outage is not reported as another holder" lock -n "$mnt/k" true
 unmount_store
 
 mount_store ro || exit 1

@@ -29,7 +29,7 @@ free_with_x_and_e() { runs -x "$file" echo ran && runs -en "$file" echo again; }
 held_with_nb() { flock "$file" "${tool[@]}" --nb "$file" echo ran; echo $?; }
 held_with_n() { flock "$file" "${tool[@]}" -n "$file" echo ran; echo $?; }
 held_with_w() { flock "$file" "${tool[@]}" -w0.1 "$file" echo ran; echo $?; }
-descriptors() { runs "$file" ls -l /proc/self/fd | grep -c "$file"; }
+descriptors() { echo $(($(runs "$file" ls /proc/self/fd | wc -l) - $(env ls /proc/self/fd | wc -l))); }
 ignored_signals() {
   env --ignore-signal=HUP,INT,QUIT,TERM,USR1 "${tool[@]}" "$file" \
     env --default-signal sh -c ': >ready; until [ -e go ]; do sleep 0.1; done; echo alive' &
@@ -40,6 +40,7 @@ ignored_signals() {
 }
 ignored_mask() { env --default-signal env --ignore-signal=INT,USR2 "${tool[@]}" "$file" grep SigIgn /proc/self/status; }
 service_after_success() { runs "$file" sh -c "$service"; echo "$? $(fate) $(availability)"; }
+closed_service() { runs -o "$file" sh -c "$service"; echo "$? $(fate) $(availability)"; }
 service_after_failure() { runs "$file" sh -c "$service; exit 3"; echo "$? $(fate) $(availability)"; }
 service_after_crash() { runs "$file" sh -c "$service; kill -KILL \$\$"; echo "$? $(fate) $(availability)"; }
 stopped_wrapper() { # SIGNAL
@@ -56,7 +57,7 @@ handled() { # SIGNAL: the command exits with 0 at the signal, and its worker is 
   start sh -c "trap 'exit 0' $1; sh -c '$slow_service' & wait"
   kill "-$1" $!
   [ "${tool[0]}" = flock ] || within 60 test -e signals
-  sleep 3 # A successful command's processes would lose the lock after two seconds.
+  sleep 3 # A failed command's processes would be killed after two seconds.
   echo "$(fate) $(availability)"
   : >go
   wait $! 2>/dev/null
@@ -73,12 +74,6 @@ crash_after_reload() {
 stopped_launcher() {
   start sh -c '(for i in $(seq 150); do sleep 600 & done; wait) & sleep 600 & kill -STOP $!; : >ready; wait'
   kill $! && within 60 dead $! && availability
-}
-signal_during_release() {
-  start sh -c "$service; sleep 0.5; kill -STOP $daemon; : >ready"
-  sleep 3 && kill $! && sleep 0.5 # The command's leftovers get two seconds.
-  kill -CONT "$daemon" && wait $!
-  echo "$(fate) $(availability)"
 }
 standby_as_init() { # SIGNAL
   flock "$file" sh -c ': >ready; until [ -e go ]; do sleep 0.1; done' &
@@ -138,13 +133,14 @@ free_with_w           | ran |
 free_with_x_and_e     | ran again |
 ignored_signals       | alive |
 ignored_mask          | SigIgn: 0000000000000802 |
-service_after_success | 0 runs free |
-privileged_service_after_success | 0 runs free |
+closed_service        | 0 runs free |
 missing_command       | 69 | 127 | it uses the statuses of env and timeout
 held_with_n           | 1 | 123 | the status cannot be mistaken for a failure of the command
 held_with_nb          | 1 | 123 | the status cannot be mistaken for a failure of the command
 held_with_w           | 1 | 123 | the status cannot be mistaken for a failure of the command
-descriptors           | 0 | 1 | the lock must last even if both of its own processes are killed
+descriptors           | 0 | 1 | the command holds the lock, as under flock without -o
+service_after_success | 0 runs free | 0 runs locked | it has inherited that descriptor
+privileged_service_after_success | 0 runs free | 0 runs locked | it has inherited that descriptor
 service_after_failure | 3 runs free | 3 ended free | no worker may overlap with the successor
 service_after_crash   | 137 runs free | 137 ended free | no worker may overlap with the successor
 privileged_service_after_failure | runs free 3, named 0 | runs locked 3, named 1 | it waits for what it cannot stop
@@ -156,7 +152,6 @@ crash_after_reload    | - | ended free said 1 | a reload is no shutdown
 standby_as_init TERM  | ran | 143 | a container must stop on request
 standby_as_init INT   | ran | 130 | a container must stop on request
 stopped_launcher      | - | free | it ends all workers, even stopped or new ones
-signal_during_release | - | runs free | the service has inherited the descriptor
 planted_file          | - | refused | its owner could end the lock
 END
 finish

@@ -7,12 +7,19 @@
 start_etcd single && mount_host a && mount_host b || exit 1
 contend "$work"/{a,b}{,,,,}
 
+mount_host detached lease=10s || exit 1
+# shellcheck disable=SC2016
+"$QUORUMFS" lock "$work/detached/service" sh -c 'sleep 600 >/dev/null 2>&1 & echo $! >"$0"' "$work/service"
+cat "$work/service" >>"$work/pids"
 mount_host frozen lease=10s || exit 1
 start_candidate "$work/frozen"
 takes_over "a leader is elected"
 is "$("$QUORUMFS" lock --wait 10s "$work/a/leader" echo ran; echo $?)" 123 \
   "another host waits in vain for a whole lease"
 passes "the leader has outlasted its first deadline" alive "$actor"
+is "$("$QUORUMFS" lock -n "$work/a/service" true; echo $?)" 123 "so has a service that a command left running"
+expire_host detached
+passes "that service is stopped when its lease is revoked" within 60 dead "$(cat "$work/service")"
 
 start_candidate "$work/a"
 daemon=${host_pid[frozen]} pause_daemon

@@ -1,0 +1,32 @@
+/* lifeline.c - see lifeline.h. */
+#include "fs/cli/lock/lifeline.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/socket.h>
+
+gboolean lock_lifeline_open(LockLifeline *out, int locked_fd) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+    return FALSE;
+  *out = (LockLifeline){.held = ends[0], .watched = ends[1]};
+  _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof locked_fd)] = {0};
+  const struct msghdr message = {.msg_iov = &(struct iovec){&(char){0}, 1},
+                                 .msg_iovlen = 1,
+                                 .msg_control = control,
+                                 .msg_controllen = sizeof control};
+  struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+  *header = (struct cmsghdr){
+      .cmsg_len = CMSG_LEN(sizeof locked_fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+  memcpy(CMSG_DATA(header), &locked_fd, sizeof locked_fd);
+  return sendmsg(out->watched, &message, 0) == 1;
+}
+
+gboolean lock_lifeline_await_end(const LockLifeline *lifeline, int timeout_ms) {
+  int ready;
+  do
+    ready = poll(&(struct pollfd){.fd = lifeline->watched}, 1, timeout_ms);
+  while (ready < 0 && errno == EINTR);
+  return ready > 0;
+}
