@@ -39,6 +39,19 @@ fails_with 2 "expected the name of a snapshot" "an unknown snapshot is refused" 
 fails_with 1 "No such file" "a path that is in neither state is refused" "$QUORUMFS" diff one -- "$mnt/typo"
 "$QUORUMFS" restore --at one "$mnt" >/dev/null
 is "$(changes one -- "$mnt")" "" "nothing differs after a rollback"
+
+# forge FILE NUMBER: writes one of many values that have the same digest, and sets a fixed mtime.
+forge() {
+  python3 -c 'import os, struct, sys
+secret = struct.unpack("<4Q", bytes.fromhex("b8fe6c3923a44bbe7c01812cf721ad1cded46de9839097db7240a4a4b7b3671f"))
+# XXH3 multiplies the two words of each half, so a word that equals its secret hides the other.
+value = struct.pack("<4Q", secret[0], int(sys.argv[2]), 0, 0)
+with open(sys.argv[1], "wb") as file: file.write(value)
+os.utime(sys.argv[1], (1, 1))' "$@"
+}
+digest() { python3 -c 'import os, sys; print(os.getxattr(sys.argv[1], "user.quorumfs.digest"))' "$1"; }
+forge "$mnt/forged" 1 && first=$(digest "$mnt/forged") && snapshot honest && forge "$mnt/forged" 2
+is "$(digest "$mnt/forged") $(changes honest -- "$mnt")" "$first changed forged" "an equal digest hides no change"
 unmount_store
 mount_store ro || exit 1
 is "$(changes one two -- "$mnt")" "$expected" "diff works on a read-only mount"
