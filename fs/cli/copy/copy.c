@@ -40,6 +40,7 @@ gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts) {
   run_bottom_up(copy, COPY_DEFERRED_LINK, copy_unlink_stale_name);
   copy_push_links(copy, copy->deferred[COPY_DEFERRED_LINK]);
   copy_wait(copy);
+  run_bottom_up(copy, COPY_DEFERRED_COMPARE, copy_compare_deleted_directory);
   if (!config->is_dry_run)
     run_once(copy, sync_target);
   /* A directory's floor is the timestamp up to which everything below the directory counts as

@@ -70,6 +70,7 @@ QfsCopyCount copy_entry_skip_reason(const CopyEntry *entry, const QfsRecord *sou
 typedef enum {
   COPY_DEFERRED_REMOVE,
   COPY_DEFERRED_LINK,
+  COPY_DEFERRED_COMPARE,
   COPY_DEFERRED_FLOOR,
   COPY_DEFERRED_KINDS
 } CopyDeferred;
@@ -114,9 +115,18 @@ void copy_postpone(Copy *copy, CopyDeferred deferred, CopyEntry *entry);
 void copy_wait(Copy *copy);
 /* Adds `n` to the statistic `count`. */
 void copy_count(Copy *copy, QfsCopyCount count, guint64 n);
-/* Notifies the user if a source file was skipped because the target has a newer deletion of it.
- * Call this after each file, with the outcome in `count`. */
-void copy_report_if_skipped(Copy *copy, const CopyEntry *entry, QfsCopyCount count);
+
+/* ---- Functions defined in compare.c ---- */
+
+/* Returns TRUE if `record`, which may be NULL, is neither a tombstone nor past its deadline. */
+gboolean copy_is_visible(const QfsRecord *record);
+/* Reports `entry` if the source's version and the target's final version differ. Either may be
+ * NULL. */
+void copy_compare(Copy *copy, const CopyEntry *entry, const QfsRecord *source,
+                  const QfsRecord *target);
+/* A task that reports a source directory that the target had deleted, unless a copied file has
+ * recreated it. */
+gboolean copy_compare_deleted_directory(CopyWorker *worker, CopyEntry *dir, GError **error);
 
 /* ---- Functions defined in transfer.c, all of which keep entry->target up to date ---- */
 

@@ -77,7 +77,10 @@ static gboolean copy_names(CopyWorker *worker, CopyEntry *names, GError **error)
         return FALSE;
     }
     counts.of[count]++;
-    copy_report_if_skipped(worker->copy, entry, count);
+    /* An update through `first` has also changed the other links to that file. */
+    const gboolean is_linked =
+        first != NULL && entry->target != NULL && entry->target->number == first->target->number;
+    copy_compare(worker->copy, entry, file, is_linked ? first->target : entry->target);
   }
   for (QfsCopyCount count = 0; count < QFS_COPY_COUNTS; count++)
     copy_count(worker->copy, count, counts.of[count]);

@@ -1,6 +1,7 @@
 program_sources += files(
   'channel.c',
   'command.c',
+  'compare.c',
   'copy.c',
   'endpoint.c',
   'entry.c',

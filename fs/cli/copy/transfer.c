@@ -36,10 +36,12 @@ static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GErro
     g_autoptr(QfsRecord) version = qfs_record_copy(dir->source);
     version->timestamp = MAX(version->timestamp, dir->target->timestamp + 1);
     version->digest = dir->target->digest;
-    g_autoptr(QfsCopyMessage) answer =
-        send_record(worker, dir, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, error);
-    if (answer == NULL)
-      return FALSE;
+    if (!worker->copy->config->is_dry_run) {
+      g_autoptr(QfsCopyMessage) answer =
+          send_record(worker, dir, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, error);
+      if (answer == NULL)
+        return FALSE;
+    }
     g_atomic_int_set(&dir->is_deleted, FALSE);
   }
   return TRUE;
@@ -58,12 +60,12 @@ static void simulate_transfer(CopyEntry *entry, const QfsRecord *version, QfsCop
 
 static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage request,
                        QfsRecord *version, QfsCopyCount *out_count, GError **error) {
+  if (qfs_record_exists(version) && !revive_parents(worker, entry, error))
+    return FALSE;
   if (worker->copy->config->is_dry_run) {
     simulate_transfer(entry, version, out_count);
     return TRUE;
   }
-  if (qfs_record_exists(version) && !revive_parents(worker, entry, error))
-    return FALSE;
   g_autoptr(QfsCopyMessage) answer = send_record(worker, entry, request, version, error);
   if (answer == NULL)
     return FALSE;

@@ -24,14 +24,18 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
   if (entry->source->kind == QFS_KIND_VALUE && source_wins(entry)) {
     if (!copy_channel_get(worker->source, QFS_COPY_GET, entry->source->key, &whole, error))
       return FALSE;
+    /* A file that has expired, but has no tombstone yet, still replaces the target's version. */
+    if (whole == NULL && !copy_is_visible(entry->source))
+      whole = qfs_record_new_tombstone(entry->source->key, entry->source->timestamp);
     /* Skip a file that was removed after its directory was listed. */
     if (whole == NULL || qfs_is_directory(whole))
       return TRUE;
   }
-  if (!copy_transfer(worker, entry, whole != NULL ? whole : entry->source, &count, error))
+  const QfsRecord *source = whole != NULL ? whole : entry->source;
+  if (!copy_transfer(worker, entry, source, &count, error))
     return FALSE;
   copy_count(worker->copy, count, 1);
-  copy_report_if_skipped(worker->copy, entry, count);
+  copy_compare(worker->copy, entry, source, entry->target);
   return TRUE;
 }
 
@@ -82,6 +86,11 @@ static gboolean copy_directory(CopyWorker *worker, CopyEntry *entry, GError **er
     return FALSE;
   }
   copy_count(worker->copy, count, 1);
+  if (qfs_is_directory(entry->source) && !qfs_record_exists(entry->target) &&
+      qfs_has_entries(entry->target))
+    copy_postpone(worker->copy, COPY_DEFERRED_COMPARE, entry);
+  else
+    copy_compare(worker->copy, entry, entry->source, entry->target);
   if (qfs_has_entries(entry->target))
     enter(worker, entry, entry->source->digest, target_floor);
   return TRUE;
@@ -115,6 +124,7 @@ gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **er
   if (qfs_record_exists(entry->source) && !qfs_is_directory(entry->target))
     return copy_file(worker, entry, error);
   copy_count(worker->copy, count, 1);
+  copy_compare(worker->copy, entry, entry->source, entry->target);
   return TRUE;
 }
 
@@ -163,10 +173,11 @@ static gboolean page_needs_more(const Page *page) {
 /* Merges one page of a directory's listing from the source with one from the target. Each name
  * that needs processing is added to `entries`. The merge stops as soon as either store's next
  * page is needed. Returns TRUE if more names follow after dir->after. */
-static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrArray *entries) {
+static gboolean merge_pages(Copy *copy, CopyEntry *dir, Page *sources, Page *targets,
+                            GPtrArray *entries) {
   while (!page_needs_more(sources) && !page_needs_more(targets)) {
     const QfsRecord *source = page_next(sources), *target = page_next(targets);
-    if (source == NULL && (target == NULL || dir->source_floor <= dir->target_floor))
+    if (source == NULL && target == NULL)
       return FALSE;
     const int order = source == NULL ? 1
                       : target == NULL
@@ -180,6 +191,10 @@ static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrAr
     } else if (qfs_record_exists(target) && copy_is_outdated(dir, target)) {
       g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone(target->key, dir->source_floor);
       g_ptr_array_add(entries, copy_entry_new(dir, tombstone, target));
+    } else if (qfs_record_exists(target)) {
+      /* Either the target created this name or the source has purged its tombstone. */
+      g_autoptr(CopyEntry) extra = copy_entry_new(dir, target, NULL);
+      copy_compare(copy, extra, NULL, target);
     }
     sources->at += order <= 0;
     targets->at += order >= 0;
@@ -196,7 +211,7 @@ static gboolean copy_page(CopyWorker *worker, CopyEntry *dir, GError **error) {
       (!dir->is_new && !page_read(&targets, worker->target, dir->target, dir->after, error)))
     return FALSE;
   g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)copy_entry_unref);
-  if (merge_pages(dir, &sources, &targets, entries))
+  if (merge_pages(worker->copy, dir, &sources, &targets, entries))
     copy_push(worker->copy, copy_page, dir);
   for (guint i = entries->len; i-- > 0;)
     copy_push(worker->copy, copy_name, entries->pdata[i]);
@@ -223,8 +238,12 @@ gboolean copy_root(CopyWorker *worker, CopyEntry *unused, GError **error) {
   g_autoptr(QfsRecord) version = qfs_record_copy(root->source);
   if (is_untouched(root->target))
     version->timestamp = MAX(version->timestamp, root->target->timestamp + 1);
-  if (!is_untouched(version) && !copy_import(worker, root, version, NULL, error))
-    return FALSE;
+  if (!is_untouched(version)) {
+    if (qfs_import_order(version, root->target) > 0 &&
+        !copy_import(worker, root, version, NULL, error))
+      return FALSE;
+    copy_compare(worker->copy, root, root->source, root->target);
+  }
   copy_push(worker->copy, copy_page, root);
   return TRUE;
 }

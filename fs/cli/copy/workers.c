@@ -121,16 +121,6 @@ void copy_wait(Copy *copy) {
   g_mutex_unlock(&copy->lock);
 }
 
-void copy_report_if_skipped(Copy *copy, const CopyEntry *entry, QfsCopyCount count) {
-  if (copy->config->left_out == NULL || count != QFS_COPY_SUPERSEDED ||
-      !qfs_record_exists(entry->source) || qfs_record_exists(entry->target))
-    return;
-  g_autofree char *path = copy_entry_path(entry);
-  g_mutex_lock(&copy->lock);
-  copy->config->left_out(path);
-  g_mutex_unlock(&copy->lock);
-}
-
 void copy_count(Copy *copy, QfsCopyCount count, guint64 n) {
   g_mutex_lock(&copy->lock);
   copy->counts.of[count] += n;

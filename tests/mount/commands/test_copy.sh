@@ -101,7 +101,7 @@ mkdir -p "$a"/{stays,returns/sub,left}
 touch "$a"/{stays,returns/sub,left}/{old,new}
 echo own >"$b/own"
 cat "$b"/{newer,deleted} >/dev/null
-copy -q "$a" "$b"
+copy -q --merge "$a" "$b"
 is "$(cat "$b"/{newer,older,own})" sourcetargetown "copy keeps the newer value, and files that only the target has"
 is "$(ls "$b"/{deleted,gone} 2>/dev/null)" "" "a deletion wins over a value that is not newer, on either side of a copy"
 rm -r "$a/stays" "$b/returns"
@@ -111,23 +111,23 @@ exec 7<"$b/size-1048576" 8<"$b/size-65537"
 before=$(cat "$a"/size-{1048576,65537} | cksum)
 echo short >"$a/size-1048576"
 ln "$a/size-65537" "$a/another-name"
-copy -q "$a" "$b"
+copy -q --merge "$a" "$b"
 is "$(ls "$b/stays")" new "a directory deleted at the source is kept for a newer file at the target"
 is "$(ls "$b/returns/sub")" new "a directory deleted at the target is recreated for a newer file at the source"
 is "$(ls "$b/left")" "" "files that were moved at the target do not reappear at their old path"
 is "$({ cat <&7 && cat <&8; } | cksum)" "$before" "readers at the target finish the version that they opened"
 exec 7<&- 8<&-
 random_bytes 4M >"$a/slow" && ln -f "$a/slow" "$a/linked-2" && echo later >"$a/linked"
-copy -q "$a" "$b"
+copy -q --merge "$a" "$b"
 is "$(stat -c %i "$b/linked-2")" "$(stat -c %i "$b/slow")" \
   "copy points a hard link at its new file, although its previous file changed later"
-copy -q "$b" "$a"
-copy -q "$a" "$b" # A directory that the reverse copy re-created has a new timestamp.
+copy -q --merge "$b" "$a"
+copy -q --merge "$a" "$b" # A directory that the reverse copy re-created has a new timestamp.
 is "$(trees compare "$a" "$b" atime_ns blocks)" "" "both stores are equal after copying in both directions"
 
 echo x >"$a/tried" && ln "$a/tried" "$a/tried-link" && echo x >"$a/tried-alone"
 for name in tried tried-alone; do "$QUORUMFS" delete -q -t 18000000000000000000 "$b/$name"; done
-is "$(copy "$a" "$b" | sed -n 's/: skipped, because the target has a newer deletion of this file//p' | sort | xargs)" \
+is "$(copy --merge "$a" "$b" | sed -n 's/: skipped, because the target has a newer deletion of this file//p' | sort | xargs)" \
   "quorumfs: copy: tried quorumfs: copy: tried-alone" "copy reports the files that the target deleted later"
 
 # ---- invalid arguments ----
@@ -199,7 +199,7 @@ follows() { # TARGET [ANOTHER_HOST]: the other host shows its own times for the 
     differs=$(
       trees stir "$a" "$seed.$round"
       { timeout -s KILL "0.0$((10 + round * 7 % 30))" "$QUORUMFS" copy "$a" "$1"; } >/dev/null 2>&1
-      copy -q "$a" "$1"
+      copy -q "$a" "$1" || echo "status $?"
       trees compare "$a" "$1" timestamp atime_ns
       [ $# -eq 1 ] || trees compare "$a" "$2" timestamp atime_ns mtime_ns ctime_ns
     )
@@ -215,7 +215,7 @@ for way in "mv o p" "mkdir p; mv o/q p" "mkdir -p p/q; mv o/q/r p/q" "mkdir -p p
   mv "$a"/ways/{p,away}
   copy -q "$a" "$b"
   (cd "$a/ways" && eval "$way")
-  is "$(copy -q "$b" "$a" && copy -q "$a" "$b" && cat {"$a","$b"}/ways/p/q/r/f)" $'old\nold' \
+  is "$(copy -q --merge "$b" "$a" && copy -q "$a" "$b" && cat {"$a","$b"}/ways/p/q/r/f)" $'old\nold' \
     "an old file that is moved onto a deleted path survives copying: $way"
   rm -r "$a/ways"
 done

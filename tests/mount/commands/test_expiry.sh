@@ -161,7 +161,7 @@ for expiring in "$mnt" "$work/second"; do
   wanted=$(mnt=$expiring deadline "$key-ttl")
   ln "$linking/$key-ln" "$linking/$key-ln.link"
   mnt=$linking put "$key-ln" w --timestamp "$(after_both "$key-ln")"
-  passes "quorumfs copy merges deadlines and hard links ($key)" "$QUORUMFS" copy "$mnt" "$work/second"
+  passes "quorumfs copy merges deadlines and hard links ($key)" "$QUORUMFS" copy --merge "$mnt" "$work/second"
   passes "it also does so in the other direction" "$QUORUMFS" copy "$work/second" "$mnt"
   for side in "$mnt" "$work/second"; do
     is "$(describe "$side" "$key-ttl")" "$wanted:1:wv:" \

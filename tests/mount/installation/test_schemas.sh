@@ -46,7 +46,7 @@ for sample in $(seq 15 "$current") $(cd "$samples" && basename -s .tar.gz schema
   mount_store && unmount_store || exit 1
   store=$work/sample/target mount_store nodes=1 && "$QUORUMFS" put -q --timestamp 1 "$mnt/deleted" old || exit 1
   passes "schema $sample: the store can be copied" \
-    "$QUORUMFS" copy "store=$store,timeout=${request_timeout_ms}ms" "$mnt"
+    "$QUORUMFS" copy --merge "store=$store,timeout=${request_timeout_ms}ms" "$mnt"
   is "$(cat "$mnt/small" "$mnt/deleted" 2>/dev/null)" last "schema $sample: the copy has the values and the deletions"
   unmount_store
 done

@@ -1,0 +1,45 @@
+/* compare.c - reports the names under which the target still differs from the source.
+ *
+ * Each name is compared with the version that the copy read from the source, so a change that the
+ * source receives during the copy is not a difference.
+ */
+#include "fs/cli/copy/copy_private.h"
+
+#include "storage/record/expiry.h"
+
+gboolean copy_is_visible(const QfsRecord *record) {
+  if (!qfs_record_exists(record))
+    return FALSE;
+  const gint64 deadline_ms = qfs_expiry_of(record);
+  return deadline_ms == 0 || deadline_ms > g_get_real_time() / 1000;
+}
+
+/* The times of a directory are ignored, because they only reflect changes of its entries. */
+static gboolean is_equal(const QfsRecord *source, const QfsRecord *target) {
+  const QfsAttr *a = &source->attr, *b = &target->attr;
+  if (a->mode != b->mode || a->uid != b->uid || a->gid != b->gid ||
+      !g_bytes_equal(source->xattrs, target->xattrs))
+    return FALSE;
+  return qfs_is_directory(source) ||
+         (source->digest == target->digest && a->size == b->size && a->rdev == b->rdev &&
+          (source->timestamp == target->timestamp || a->ctime_ns == b->ctime_ns));
+}
+
+void copy_compare(Copy *copy, const CopyEntry *entry, const QfsRecord *source,
+                  const QfsRecord *target) {
+  const gboolean in_source = copy_is_visible(source), in_target = copy_is_visible(target);
+  if (in_source == in_target && (!in_source || is_equal(source, target)))
+    return;
+  g_autofree char *path = copy_entry_path(entry);
+  g_mutex_lock(&copy->lock);
+  copy->config->differs(path, !in_source   ? QFS_COPY_ONLY_IN_TARGET
+                              : !in_target ? QFS_COPY_ONLY_IN_SOURCE
+                                           : QFS_COPY_OTHER_VERSION);
+  g_mutex_unlock(&copy->lock);
+}
+
+gboolean copy_compare_deleted_directory(CopyWorker *worker, CopyEntry *dir, GError **error) {
+  if (g_atomic_int_get(&dir->is_deleted))
+    copy_compare(worker->copy, dir, dir->source, NULL);
+  return TRUE;
+}
