@@ -2,6 +2,7 @@
 #include "fs/inode/refused_pages.h"
 #include "fs/inode/inode_private.h"
 #include "fs/inode/page_cache.h"
+#include "fs/util/thread.h"
 
 /* A page, or the part of one that later writes have left. */
 typedef struct {
@@ -17,6 +18,7 @@ struct QfsRefusedPages {
    * of the latest own version. The second is the set of mtimes of the changes that have timed out. */
   guint64 digest;
   GHashTable *uncertain_mtimes;
+  GArray *guards; /* The numbers of the other files whose locks may protect these pages. */
 };
 
 /* --- The set of pieces --- */
@@ -91,6 +93,20 @@ gboolean qfs_refused_pages_find_locked(const QfsInode *inode, QfsPageState state
   return TRUE;
 }
 
+gboolean qfs_refused_pages_find_whole_locked(const QfsInode *inode, guint64 offset, QfsSpan *out) {
+  for (const Piece *piece = piece_from(inode, offset); piece != NULL;
+       piece = piece_from(inode, piece->end)) {
+    const gboolean fills_page = piece->end % QFS_PAGE_BYTES_MIN == 0 ||
+                                (inode->record != NULL && piece->end == inode->record->attr.size);
+    if (piece->state == QFS_PAGE_REFUSED && piece->checksum != 0 && fills_page &&
+        piece->start >= offset) {
+      *out = (QfsSpan){.lo = piece->start, .hi = piece->start + QFS_PAGE_BYTES_MIN - 1};
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
 void qfs_refused_pages_give_up_locked(QfsInode *inode) {
   change_state(inode, QFS_PAGE_REFUSED, QFS_PAGE_MISSING);
 }
@@ -106,6 +122,7 @@ void qfs_refused_pages_free(QfsRefusedPages *pages) {
     return;
   g_tree_unref(pages->pieces);
   g_hash_table_unref(pages->uncertain_mtimes);
+  g_array_unref(pages->guards);
   g_free(pages);
 }
 
@@ -113,6 +130,32 @@ void qfs_refused_pages_free(QfsRefusedPages *pages) {
 
 static void note_uncertain(QfsInode *inode, gint64 mtime_ns) {
   g_hash_table_add(inode->refused_pages->uncertain_mtimes, GSIZE_TO_POINTER(mtime_ns));
+}
+
+static gboolean is_mapped_below(const QfsInode *mapped, const QfsInode *locked) {
+  for (const GList *m = mapped->handles.head; m != NULL; m = m->next) {
+    const QfsHandle *mapper = m->data;
+    for (const GList *l = locked->handles.head; l != NULL; l = l->next)
+      if (mapper->kind == QFS_HANDLE_BOTH &&
+          qfs_thread_descends_from(mapper->thread, ((const QfsHandle *)l->data)->thread))
+        return TRUE;
+  }
+  return FALSE;
+}
+
+/* Lists the locked files that were opened by a process which maps `inode`, or by one of its ancestors. This
+ * cannot wait until a lock is lost, because those processes may have ended by then. */
+static GArray *list_guards_locked(QfsFs *fs, const QfsInode *inode) {
+  GArray *numbers = g_array_new(FALSE, FALSE, sizeof(guint64));
+  GHashTableIter iter;
+  gpointer value;
+  g_hash_table_iter_init(&iter, fs->by_ino);
+  while (fs->sharing->forwards_locks && g_hash_table_iter_next(&iter, NULL, &value)) {
+    const QfsInode *other = value;
+    if (other != inode && other->multihost.was_locked && is_mapped_below(inode, other))
+      g_array_append_vals(numbers, &(guint64){other->st_ino}, 1);
+  }
+  return numbers;
 }
 
 void qfs_refused_pages_add_locked(const QfsIoCall *write, gint64 uncertain_ns) {
@@ -124,7 +167,8 @@ void qfs_refused_pages_add_locked(const QfsIoCall *write, gint64 uncertain_ns) {
     inode->refused_pages = g_new(QfsRefusedPages, 1);
     *inode->refused_pages = (QfsRefusedPages){.pieces = g_tree_new_full(by_end, NULL, g_free, NULL),
                                               .digest = inode->record->digest,
-                                              .uncertain_mtimes = g_hash_table_new(NULL, NULL)};
+                                              .uncertain_mtimes = g_hash_table_new(NULL, NULL),
+                                              .guards = list_guards_locked(write->call.fs, inode)};
   }
   if (uncertain_ns != 0)
     note_uncertain(inode, uncertain_ns);
@@ -166,8 +210,13 @@ void qfs_refused_pages_note_version_locked(QfsInode *inode, const QfsRecord *ver
 }
 
 void qfs_refused_pages_check_locks_locked(QfsFs *fs, QfsInode *inode) {
-  if (inode->refused_pages != NULL && fs->sharing->forwards_locks &&
-      fs->engine->ops->has_lost_lock(fs->engine, 0))
+  if (inode->refused_pages == NULL || !fs->sharing->forwards_locks)
+    return;
+  const GArray *guards = inode->refused_pages->guards;
+  gboolean is_lost = fs->engine->ops->has_lost_lock(fs->engine, inode->st_ino);
+  for (guint i = 0; i < guards->len && !is_lost; i++)
+    is_lost = fs->engine->ops->has_lost_lock(fs->engine, g_array_index(guards, guint64, i));
+  if (is_lost)
     change_state(inode, QFS_PAGE_REFUSED, QFS_PAGE_SUPERSEDED);
 }
 

@@ -8,7 +8,7 @@
  *   refused     Only the kernel's page may have it. After the last read-write handle is closed, the page is
  *               fetched and written once more (fs/open_files/page_rescue.h).
  *   missing     That has failed too. The byte is yet to be listed in the record (storage/record/missing.h).
- *   superseded  This host has lost a lock, or another host has changed the file, so the byte must be neither
+ *   superseded  Its lock is lost, or another host has changed the file, so the byte must be neither
  *               written nor listed. It is discarded after the last close.
  *
  * Invariants
@@ -39,7 +39,8 @@ void qfs_refused_pages_add_locked(const QfsIoCall *write, gint64 uncertain_ns);
 void qfs_refused_pages_note_change_locked(QfsInode *inode, const QfsRequest *request);
 /* Supersedes the noted bytes if `version`, from a multi-host store, has data that another host wrote. */
 void qfs_refused_pages_note_version_locked(QfsInode *inode, const QfsRecord *version);
-/* Supersedes the refused bytes if this host has lost a lock. Call this before a lock is released. */
+/* Supersedes the refused bytes if a lock is lost on this file, or on one that a mapping process or one
+ * of its ancestors has opened. Call this before a lock is released. */
 void qfs_refused_pages_check_locks_locked(QfsFs *fs, QfsInode *inode);
 /* Returns FALSE if `read` must fail, because its data would undo a change. */
 gboolean qfs_refused_pages_admit_locked(const QfsIoCall *read);
@@ -49,6 +50,8 @@ gboolean qfs_refused_pages_have_locked(const QfsInode *inode, QfsPageState state
  * `max_size` bytes, which must be at least a page. Returns FALSE if there is none. */
 gboolean qfs_refused_pages_find_locked(const QfsInode *inode, QfsPageState state, guint64 offset,
                                        guint64 max_size, QfsSpan *out);
+/* Finds the first page from `offset` on that is refused, and that no stored change has touched since. */
+gboolean qfs_refused_pages_find_whole_locked(const QfsInode *inode, guint64 offset, QfsSpan *out);
 /* Changes all refused bytes to missing ones. */
 void qfs_refused_pages_give_up_locked(QfsInode *inode);
 void qfs_refused_pages_forget_locked(QfsInode *inode, QfsPageState state);

@@ -237,10 +237,11 @@ static void log_outcome(const Rescue *op, const char *key) {
                 "the file again",
                 path);
   if (op->has_discarded)
-    qfs_log_key(path,
-                "discarded refused changes to a mapping of '%s', because this host has lost a lock "
-                "or another host has changed the file",
-                path);
+    qfs_log_key(
+        path,
+        "discarded refused changes to a mapping of '%s', because its writer has lost a lock "
+        "or another host has changed the file",
+        path);
 }
 
 /* The unmount may end the call while it is parked. */

@@ -61,14 +61,23 @@ is "$(page_of "$a/missing" 0)" bbb "any host can overwrite a missing page"
 
 old_file "$a/locked" 2
 start_mapper locked "$a/locked" 2
+old_file "$a/guarded" 2 && old_file "$a/unrelated" 2
+start_program guarded flock "$a/guard" python3 "$top/tests/lib/mapper.py" "$a/guarded" 2
+read -r <&"${program_output[guarded]}"
+start_mapper unrelated "$a/unrelated" 2
 tell locked lock 'get 0' >/dev/null
 cut_off
 expire_host a
-flock "$b/locked" true
-start_relay && within 120 host_shows a '.lost_locks == 1'
+flock "$b/locked" flock "$b/guard" true
+start_relay && within 120 host_shows a '.lost_locks == 2'
 is "$(tell locked 'set 0 NEW' msync | sed 's/^E.*/refused/')" refused "a write-back fails after the loss of a lock"
+for name in guarded unrelated; do tell $name 'set 0 NEW' msync >/dev/null; done
+end_program unrelated
+end_program guarded
 end_program locked
-within 120 can_write
+within 120 can_write && within 60 is_settled
+is "$(page_of "$a/guarded" 0) $(page_of "$b/guarded" 0)" "ooo ooo" "the lost lock of a parent process discards a page"
+is "$(page_of "$b/unrelated" 0 | sed s/NEW/EIO/)" EIO "the lost lock of another program does not"
 is "$(page_of "$a/locked" 0) $(page_of "$b/locked" 0)" "ooo ooo" "such a page is neither stored nor marked"
 
 sqlite_survives full fill_etcd free_etcd

@@ -4,6 +4,7 @@ import contextlib
 import ctypes
 import mmap
 import os
+import select
 import signal
 import sys
 
@@ -73,6 +74,30 @@ def test_holes(mode, name):
     check(f"no {name} in such a page is undone", stored(path).count(0), ROUNDS)
 
 
+def test_copies():
+    path, source = new_file("copies"), os.open(new_file("source"), os.O_RDONLY)
+    has_ended, ended = os.pipe()
+    is_ready, ready = os.pipe()
+    child = os.fork()
+    if child == 0:
+        os.close(ended)
+        counter, count, reverts = memoryview(mmap.mmap(os.open(path, os.O_RDWR), 8)).cast("Q"), 0, 0
+        counter[0] = 0
+        os.close(ready)
+        while count % 1000 or not select.select([has_ended], [], [], 0)[0]:
+            reverts += counter[0] != count
+            count += 1
+            counter[0] = count
+        os._exit(min(reverts, 1))
+    os.close(ready)
+    os.read(is_ready, 1)
+    fd = os.open(path, os.O_WRONLY)
+    for _ in range(4 * ROUNDS):
+        os.copy_file_range(source, fd, 8, 0, 100)
+    os.close(fd), os.close(ended)
+    check("copy_file_range does not undo a mapping's changes to the same page", os.waitpid(child, 0)[1], 0)
+
+
 def test_in_order():
     path = new_file("in-order")
     writer = os.open(path, os.O_WRONLY | os.O_APPEND)  # This makes new readers direct.
@@ -91,5 +116,6 @@ def test_in_order():
 test_in_order()
 test_writes(False)
 test_writes(True)
+test_copies()
 test_holes(PUNCH_HOLE, "punched hole")
 test_holes(ZERO_RANGE, "zeroed range")

@@ -30,6 +30,17 @@ end_program kept
 is "$(pages_of "$mnt/kept" 0 1 30)" "ooo NEW NwW" "a later write to a refused page stays too"
 rm "$mnt/kept"
 
+old_file "$mnt/spared" 4
+start_mapper spared "$mnt/spared" 400
+stop_nodes
+tell spared 'set 1 NEW' msync >/dev/null
+start_nodes
+overwrite "$mnt/spared" $((2 * page)) 3
+python3 -c 'import os, sys; os.lseek(os.open(sys.argv[1], os.O_RDONLY), 0, os.SEEK_HOLE)' "$mnt/spared"
+is "$(tell spared 'get 1') $(tell spared 'get 2')" "NEW www" "a write to another page, or a search for holes, drops none"
+end_program spared
+rm "$mnt/spared"
+
 old_file "$mnt/saved" 600
 start_mapper saved "$mnt/saved" 600
 stop_nodes
