@@ -55,6 +55,7 @@ struct QfsCall {
   /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
   QfsInode *parked_on;
   GList park_link;
+  gboolean has_parked;
   gboolean timed;  /* TRUE once a timer has been set to limit the wait. */
   gboolean waited; /* TRUE once the wait has timed out; the call must not wait again. */
   /* TRUE while qfs_call_block_inodes_locked keeps `inode` and `target` blocked for this call. */

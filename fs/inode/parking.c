@@ -65,6 +65,7 @@ static void park_timed_out(gpointer data) {
 QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
   g_assert(call->parked_on == NULL);
   call->parked_on = inode;
+  call->has_parked = TRUE;
   g_queue_push_tail_link(&inode->parked, &call->park_link);
   if (limit_us > 0 && !call->timed) {
     call->timed = TRUE;

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154
 # mappings.sh - programs with shared mappings, for the tests of refused write-backs. Source it after tap.sh.
 
 page=$(getconf PAGESIZE)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: an offered command works in bash and zsh whatever the names in it, dash runs no part of a name, and no path adds a
-# line to the output.
+# Goal: an offered command works in bash and zsh whatever the names in it, dash runs no part of a name, and no path adds
+# a line to the output.
 . "$(dirname "$0")/../../lib/tap.sh"
 mkdir "$work/path" && ln -s "$QUORUMFS" "$work/path/quorumfs"
 export PATH=$work/path:$PATH
@@ -51,7 +51,8 @@ offer=$(sed -n 's/.*mount with \(-o .*\); if it is a copy.*/\1/p' <<<"$said")
 is "$(dash -c "printf '%s|' $offer")" "-o|$node|" "the option that confirms a node is quoted"
 rm -r "$lost" && quorumfs mount -q -o "store=$lost,nodes=1" "$mnt" && quorumfs umount -q "$mnt"
 said=$(quorumfs mount -o "store=$odd,$node" "$mnt" 2>&1)
-is "$(dash -c "printf '%s|' ${said##*to mount that store, use }")" "-o|store=$lost|" "so is the option for another store"
+is "$(dash -c "printf '%s|' ${said##*to mount that store, use }")" "-o|store=$lost|" \
+  "so is the option for another store"
 said=$(quorumfs mount -o "store=$lost,$node" "$mnt" 2>&1)
 dash -c "$(sed -n 's/.*, run \(.*\) and repeat this mount command.*/\1/p' <<<"$said")"
 passes "the offered mv moves the new store away" test -d "$lost.new"

@@ -1,7 +1,7 @@
 """A TCP load balancer: balancer.py HOST FILE PORT...
 
-It listens at each PORT, and relays a new connection to the port that FILE names at that moment. Like HAProxy by default,
-it leaves open connections alone.
+It listens at each PORT, and relays a new connection to the port that FILE names at that moment. Like HAProxy by
+default, it leaves open connections alone.
 """
 
 import contextlib

@@ -78,7 +78,9 @@ if needs_root "getxattr does not reach a moved file"; then
     readers+=($!)
   done
   wait "${readers[@]}"
-  for name in "${attributes[@]}"; do is "$(cat "$work/$name")" "" "getxattr of $name does not reach the moved file"; done
+  for name in "${attributes[@]}"; do
+    is "$(cat "$work/$name")" "" "getxattr of $name does not reach the moved file"
+  done
 fi
 within 60 ls "$b" || exit 1
 unmount_host b

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a host renews its lease through etcd's gRPC proxy. Behind a load balancer, it leaves a member that keeps refusing.
+# Goal: a host renews its lease through etcd's gRPC proxy. Behind a load balancer, it leaves a member that refuses.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -7,7 +7,8 @@ start_etcd single || exit 1
 
 # renewals CODES: prints how many renewals the first member has ended with a status that matches CODES.
 renewals() {
-  python3 -c 'import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())' "$(member_url 1)/metrics" |
+  python3 -c 'import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())' \
+    "$(member_url 1)/metrics" |
     grep -E "^grpc_server_handled_total.grpc_code=.($1).,grpc_method=.LeaseKeepAlive" |
     awk '{ sum += $NF } END { print sum + 0 }'
 }
@@ -59,7 +60,8 @@ for host in one two; do
 done
 echo 23791 >"$work/choice"
 for host in one two; do
-  passes "a host with $host of the balancer's addresses leaves a member that refuses" within 30 grep -q value "$work/$host/key"
+  passes "a host with $host of the balancer's addresses leaves a member that refuses" \
+    within 30 grep -q value "$work/$host/key"
   unmount_host $host
 done
 finish

@@ -132,10 +132,10 @@ def commits():
     os.close(fd)
 
 
-def killed_writer():
+def killed_writer(name, trap):
     write(b"41")
     reader = os.open("f", os.O_RDONLY)
-    writer = subprocess.Popen(["sh", "-c", "echo ready; echo 42 >f"], stdout=subprocess.PIPE)
+    writer = subprocess.Popen(["sh", "-c", f"{trap}echo ready; {{ :; echo 42; }} >f"], stdout=subprocess.PIPE)
     writer.stdout.readline()
     # The writer's only remaining system calls that can sleep are those on the file.
     while True:
@@ -147,7 +147,7 @@ def killed_writer():
     os.listdir(".")
     os.close(reader)
     writer.communicate()
-    check("an overwrite that is killed while it waits keeps the value", read(), b"41")
+    check(f"an overwrite that is killed while it waits keeps the value ({name})", read(), b"41")
 
 
 def refused_truncations():
@@ -235,7 +235,8 @@ def within_the_hold():
     readers_wait()
     writers_wait()
     commits()
-    killed_writer()
+    killed_writer("by default", "")
+    killed_writer("in a handler", "trap 'exit 1' TERM; ")
     refused_truncations()
     races()
     races_on_an_empty_file()

@@ -1,4 +1,4 @@
-"""Changes a page through descriptors while a mapping changes other bytes of it. Usage: beside_mappings.py DIR ROUNDS."""
+"""Changes a page through descriptors while a mapping changes its other bytes. Usage: beside_mappings.py DIR ROUNDS."""
 
 import contextlib
 import ctypes

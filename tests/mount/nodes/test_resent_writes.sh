@@ -6,7 +6,10 @@ request_timeout_ms=600000
 renames=4000
 
 # replicas_of NAME: creates the file, and prints the nodes that store it.
-replicas_of() { echo first >"$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.replicas "$mnt/$1" | grep -oP '\d+(?==)'; }
+replicas_of() {
+  echo first >"$mnt/$1" &&
+    getfattr --absolute-names --only-values -n user.quorumfs.replicas "$mnt/$1" | grep -oP '\d+(?==)'
+}
 ticks() { sed 's/.*) //' "/proc/$daemon/stat" | awk '{ print $12 + $13 }'; }
 write_and_sync() { echo x >"$mnt/other" && sync "$mnt/other"; }
 
