@@ -182,7 +182,8 @@ void qfs_refused_pages_add_locked(const QfsIoCall *write, gint64 uncertain_ns) {
   qfs_incomplete_note_locked(write->call.fs, inode);
 }
 
-void qfs_refused_pages_note_change_locked(QfsInode *inode, const QfsRequest *request) {
+void qfs_refused_pages_note_change_locked(QfsInode *inode, const QfsRequest *request,
+                                          guint64 old_size) {
   if (inode->refused_pages != NULL && (request->status == QFS_UNKNOWN || request->status == QFS_IO))
     note_uncertain(inode, request->now_ns);
   if (inode->refused_pages == NULL || request->status != QFS_OK ||
@@ -192,7 +193,7 @@ void qfs_refused_pages_note_change_locked(QfsInode *inode, const QfsRequest *req
   qfs_request_overwrites(request, request->record->attr.size, &start, &end);
   inode->refused_pages->digest = inode->record->digest;
   forget(inode, start, end);
-  if (qfs_request_resets_missing(request)) {
+  if (qfs_request_resets_missing(request, old_size)) {
     qfs_refused_pages_forget_locked(inode, QFS_PAGE_MISSING);
     qfs_refused_pages_forget_locked(inode, QFS_PAGE_SUPERSEDED);
   }

@@ -36,7 +36,8 @@ typedef enum {
  * effect, `uncertain_ns` is the mtime that it would set, and otherwise 0. */
 void qfs_refused_pages_add_locked(const QfsIoCall *write, gint64 uncertain_ns);
 /* Forgets the bytes that the completed change `request` has overwritten or cut off. */
-void qfs_refused_pages_note_change_locked(QfsInode *inode, const QfsRequest *request);
+void qfs_refused_pages_note_change_locked(QfsInode *inode, const QfsRequest *request,
+                                          guint64 old_size);
 /* Supersedes the noted bytes if `version`, from a multi-host store, has data that another host wrote. */
 void qfs_refused_pages_note_version_locked(QfsInode *inode, const QfsRecord *version);
 /* Supersedes the refused bytes if a lock is lost on this file, or on one that a mapping process or one

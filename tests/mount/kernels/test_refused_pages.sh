@@ -116,6 +116,21 @@ is $? 1 "a daemon that stops without that record exits with 1"
 passes "its log names the file" grep -q "'unrecorded' is incomplete, and the store could not record" "$work/log"
 mount_store || exit 1
 
+printf 41 >"$mnt/counter"
+start_program counter python3 -c 'import mmap, os, sys
+counter = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 2)
+print(counter[:], flush=True)
+input()
+counter[:] = b"42"' "$mnt/counter"
+read -r <&"${program_output[counter]}"
+stop_nodes
+end_program counter
+start_nodes
+within 60 is_recorded
+truncate -s 2 "$mnt/counter"
+is "$(page_of "$mnt/counter" 0)" EIO "a truncation that cuts nothing leaves a small file unreadable"
+rm "$mnt/counter"
+
 # ---- a truncation that an outage has postponed ----
 
 truncate_into_outage() {
