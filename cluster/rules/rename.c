@@ -100,7 +100,7 @@ static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 t
 void qfs_rule_rename(QfsTxn *txn) {
   const QfsRenameFlags flags = txn->request->flags.rename;
   QfsName from, to;
-  guint64 timestamp, whiteout = 0;
+  guint64 timestamp, vacated_at, whiteout = 0;
   gboolean is_used;
   if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to) ||
       !qfs_require_permission(txn, &from) || !qfs_require_permission(txn, &to) ||
@@ -109,8 +109,13 @@ void qfs_rule_rename(QfsTxn *txn) {
   const gboolean leaves_whiteout = flags & QFS_RENAME_WHITEOUT;
   if (leaves_whiteout && !qfs_choose_number(txn, &whiteout))
     return;
-  if (!qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
-                            &timestamp))
+  /* The old name must not get a future timestamp from the new one. It may be a temporary name, which
+   * would pass that timestamp on to every file that is saved through it. */
+  if (!qfs_choose_timestamp(txn, qfs_name_timestamp(&from), &vacated_at))
+    return;
+  timestamp = vacated_at;
+  if (qfs_name_timestamp(&to) >= timestamp &&
+      !qfs_choose_timestamp(txn, qfs_name_timestamp(&to), &timestamp))
     return;
 
   const QfsRecord *moved = move(txn, &from, &to, is_used, timestamp);
@@ -118,7 +123,7 @@ void qfs_rule_rename(QfsTxn *txn) {
     qfs_txn_answer(txn, moved, move(txn, &to, &from, TRUE, timestamp));
     return;
   }
-  vacate(txn, &from, whiteout, timestamp);
+  vacate(txn, &from, whiteout, vacated_at);
   const QfsRecord *replaced = qfs_name_drop(txn, &to, timestamp);
   if (replaced == NULL && qfs_record_exists(to.entry) && to.file == to.entry)
     replaced = to.entry;

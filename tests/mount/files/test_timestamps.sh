@@ -130,4 +130,10 @@ fails_with 1 "is the mount point, not a key" "put refuses the mount point as a k
 fails_with 1 "reserved" "put refuses a path in .quorumfs" "$QUORUMFS" put "$mnt/.quorumfs/x" x
 fails_with 1 "File name too long" "put refuses a name of 256 bytes" \
   "$QUORUMFS" put "$mnt/$(printf 'n%.0s' $(seq 256))" x
+
+save() { echo "$2" >"$mnt/temporary" && mv "$mnt/temporary" "$mnt/$1"; } # NAME VALUE
+"$QUORUMFS" put -q "$mnt/far" old --timestamp 18446744073709551000
+save far new && save near value
+is "$(cat "$mnt/far") $("$QUORUMFS" put "$mnt/near" later --timestamp 18000000000000000000)" "new applied" \
+  "a future timestamp does not spread through a temporary name"
 finish
