@@ -44,6 +44,7 @@ mark() {
 if [ -n "${listener-}" ]; then
   ours="quorumfs[$(status_number pid)]: "
   passes "a background daemon logs to the system log" within 60 grep -qF "${ours}serving " "$work/system"
+  passes "it also logs there while it starts" grep -qF "${ours}quorum reached" "$work/system"
   "$QUORUMFS" nodes "$mnt" 2 down >/dev/null
   echo x >"$mnt/while-away"
   mark 1
