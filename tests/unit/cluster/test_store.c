@@ -679,7 +679,9 @@ static void assert_repaired(const Fixture *f, const Intact *intact) {
   guint nodes = 0, replicas = 0;
   g_assert_true(qfs_store_probe(f->config.store, NULL, &nodes, &replicas));
   g_assert_cmpuint(nodes * 10 + replicas, ==, 32);
+  const GLogLevelFlags fatal = g_log_set_always_fatal(G_LOG_FATAL_MASK); /* A repair warns. */
   g_autoptr(QfsStore) store = open_ok(f);
+  g_log_set_always_fatal(fatal);
   g_assert_true(qfs_store_ready(store, NULL));
   g_autofree char *conf = contents_of(intact->conf_path);
   g_assert_cmpstr(conf, ==, intact->conf);
