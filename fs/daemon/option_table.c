@@ -201,6 +201,9 @@ const char *qfs_option_hint(const char *name) {
     return "credentials cannot be given as options: " NO_KEYS;
   if (matches("(?i)^pass(word|wd)?$", name))
     return "a password cannot be given as an option: " NO_PASSWORD;
+  if (matches("^(uid|gid|[udf]mask)$", name))
+    return "options such as uid= do not apply, because files have their own owners and modes; use "
+           "chown and chmod";
   return NULL;
 }
 

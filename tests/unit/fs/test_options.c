@@ -323,6 +323,7 @@ static void test_invalid_etcd_options_are_refused(void) {
       {ETCD "lease=1s", "from 2"},
       {ETCD "gc_delay=2s", "from 3"},
       {ETCD "lease", "needs a value"},
+      {ETCD "uid=1000", "use chown and chmod"},
       {ETCD "read_leases=1", "takes no value"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++)
