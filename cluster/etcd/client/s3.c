@@ -33,10 +33,12 @@ static gboolean read_key_file(S3Account *account, const char *path, GError **err
   g_autofree char *text = login_read_secret("s3_key_file", path, error);
   if (text == NULL)
     return FALSE;
+  /* A secret may contain spaces and quotes, but it does not begin with a space and is not quoted. */
+  if (!g_regex_match_simple("^[^:\"' \\t\\r\\n]+:(?![ \\t]|([\"']).*\\1$)[^\\r\\n]+$",
+                            g_strstrip(text), G_REGEX_RAW, 0))
+    return refuse(error, "the file given by s3_key_file= must contain one line of the form "
+                         "KEY:SECRET, without quotes or spaces around either part");
   const char *colon = strchr(text, ':');
-  if (colon == NULL || strpbrk(text, "\r\n") != NULL)
-    return refuse(error,
-                  "the file given by s3_key_file= must contain one line of the form KEY:SECRET");
   account->key_id = g_strndup(text, colon - text);
   account->secret = g_strdup(colon + 1);
   return TRUE;

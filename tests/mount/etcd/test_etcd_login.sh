@@ -18,6 +18,13 @@ QUORUMFS_ETCD_PASSWORD=secret-of-alice mount_is_refused "$anonymous,user=alice" 
 mount_is_refused "$anonymous,login=alice" "password_file=" "mount fails with a user but no password"
 mount_is_refused "$anonymous,login=alice,password_file=$work/absent" "$work/absent" \
   "mount fails if the password file is missing"
+echo "secret-of-alice " >"$work/spaced"
+mount_is_refused "$anonymous,login=alice,password_file=$work/spaced" "includes surrounding spaces" \
+  "mount points out a space after a wrong password"
+sed -i 's/.*/\xef\xbb\xbf&\r/' "$work/password" # The mounts below ignore a byte-order mark and CRLF.
+printf secret-of-alice | iconv -t UTF-16 >"$work/utf-16"
+mount_is_refused "$anonymous,login=alice,password_file=$work/utf-16" "save it as UTF-8" \
+  "mount names the encoding of a password file in UTF-16"
 QUORUMFS_ETCD_PASSWORD=wrong mount_is_refused "$anonymous,login=alice" "wrong user name or password" \
   "mount fails with a wrong password"
 
