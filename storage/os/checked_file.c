@@ -12,11 +12,12 @@
 
 /* This limit is large enough for a store.conf with one path per node. */
 #define BYTES_MAX (1 << 20)
+#define LABEL "# checksum "
 #define HINT " (delete this line if you edit the file)"
 
 static char *with_checksum(const char *owner, const char *text) {
   const guint64 sum = XXH3_64bits_withSeed(text, strlen(text), XXH3_64bits(owner, strlen(owner)));
-  return g_strdup_printf("# checksum %016" G_GINT64_MODIFIER "x" HINT "\n%s", sum, text);
+  return g_strdup_printf(LABEL "%016" G_GINT64_MODIFIER "x" HINT "\n%s", sum, text);
 }
 
 /* Returns the whole file as a newly allocated string. On failure returns NULL and sets errno. */
@@ -35,12 +36,16 @@ static char *read_from_disk(const char *path) {
   return NULL;
 }
 
-char *qfs_checked_file_read(const char *path, const char *owner) {
+char *qfs_checked_file_read_full(const char *path, const char *owner, gboolean *out_is_edited) {
   g_autofree char *stored = read_from_disk(path);
   if (stored == NULL)
     return NULL;
   const gsize first_len = strcspn(stored, "\n");
-  if (*stored != '#' && g_strstr_len(stored, (gssize)first_len, HINT) == NULL)
+  /* Either end of the checksum line identifies it, in case the other is damaged or cut off. */
+  const gboolean has_label =
+      first_len > 0 && strncmp(stored, LABEL, MIN(strlen(stored), strlen(LABEL))) == 0;
+  *out_is_edited = !has_label && g_strstr_len(stored, (gssize)first_len, HINT) == NULL;
+  if (*out_is_edited)
     return g_steal_pointer(&stored);
   const char *text = stored + first_len + (stored[first_len] != '\0');
   g_autofree char *expected = with_checksum(owner, text);
@@ -48,6 +53,11 @@ char *qfs_checked_file_read(const char *path, const char *owner) {
     return g_strdup(text);
   errno = EBADMSG;
   return NULL;
+}
+
+char *qfs_checked_file_read(const char *path, const char *owner) {
+  gboolean is_edited;
+  return qfs_checked_file_read_full(path, owner, &is_edited);
 }
 
 gboolean qfs_checked_file_write(const char *path, const char *owner, const char *text,

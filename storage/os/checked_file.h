@@ -14,8 +14,8 @@
  * - The checksum comes first, so truncation can remove it only by emptying the file. An empty file
  *   is accepted.
  * - A file that contains a zero byte counts as damaged.
- * - A first line that begins with '#' or contains the remark in parentheses must be a correct
- *   checksum line.
+ * - A first line that begins with "# checksum " or contains the remark in parentheses must be a
+ *   correct checksum line. A file that ends within those first two words is damaged too.
  *
  * Threading: the functions keep no state, and they block on file access.
  */
@@ -28,6 +28,8 @@
  * written, and may be "". On failure returns NULL and sets errno as qfs_plain_file_open does, or to
  * EBADMSG if the file is damaged or longer than 1 MiB. */
 char *qfs_checked_file_read(const char *path, const char *owner);
+/* The same, and on success sets *out_is_edited to TRUE if the file has no checksum line. */
+char *qfs_checked_file_read_full(const char *path, const char *owner, gboolean *out_is_edited);
 /* Replaces `path` with `text` and its checksum, unless the file already has exactly that content.
  * `flags` is passed to g_file_set_contents_full, and decides whether the write is atomic and
  * durable. A new file gets mode 0600. Errors are in the domain G_FILE_ERROR. */

@@ -13,6 +13,7 @@
 #define COPY "replica.conf"
 /* The checksum does not depend on the store, because the file has to be read to learn its UUID. */
 #define ANY_OWNER ""
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define GUESS_BYTES_MAX (1 << 20)
 
 static char *conf_path(const char *dir) {
@@ -150,11 +151,98 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
   return TRUE;
 }
 
+/* Returns the fault of the entry `key`, which gives the directory of `node`, or NULL. A slip there
+ * would rebuild the node in another directory. */
+static const char *find_node_fault(GKeyFile *file, const char *dir, const char *key, guint node) {
+  g_autofree char *value = g_key_file_get_value(file, GROUP, key, NULL);
+  if (node >
+      MAX(read_number(file, "nodes", QFS_NODES_MAX), read_number(file, "places", QFS_NODES_MAX)))
+    return "names a node that the store does not have";
+  if (*value != '/' && !g_str_has_prefix(value, "./"))
+    return "has a path that does not begin with / or ./";
+  if (g_str_has_suffix(value, "\\") && !g_str_has_suffix(value, "\\\\"))
+    return "ends in a backslash";
+  g_autofree char *node_dir = read_node_dir(file, key, dir);
+  if (g_file_test(node_dir, G_FILE_TEST_IS_DIR))
+    return NULL;
+  if (g_regex_match_simple("([ \\t\\r]|\\xc2\\xa0)$", value, G_REGEX_RAW, 0))
+    return "ends in a space";
+  return g_regex_match_simple("[ \\t][#;]", value, G_REGEX_RAW, 0) ? "has a comment after the path"
+                                                                   : NULL;
+}
+
+/* Returns the fault of the entry `key` in `group`, or NULL. `value` has no surrounding spaces. */
+static const char *find_fault(const char *group, const char *key, const char *value) {
+  static const char *const texts[] = {"uuid", "state", "directory", "identity", NULL};
+  static const char *const numbers[] = {"format",   "nodes",       "replicas", "places",
+                                        "given_up", "given_up_ms", NULL};
+  static const char *const settings_numbers[] = {"revision", "cut", NULL};
+  const gboolean in_store = strcmp(group, GROUP) == 0,
+                 in_settings = strcmp(group, SETTINGS_GROUP) == 0;
+  QfsSetting setting;
+  if (!in_store && !in_settings)
+    return "is in a group other than [" GROUP "] and [" SETTINGS_GROUP "]";
+  if (qfs_setting_find(key, &setting))
+    return in_settings ? NULL : "belongs in the group [" SETTINGS_GROUP "]";
+  if (g_strv_contains(in_store ? numbers : settings_numbers, key))
+    return g_ascii_string_to_unsigned(value, 10, 0, G_MAXUINT64, NULL, NULL)
+               ? NULL
+               : "does not have a number as its value";
+  if (!in_store || !g_strv_contains(texts, key))
+    return in_store ? "has a key that is unknown in [" GROUP "]"
+                    : "has a key that is unknown in [" SETTINGS_GROUP "]";
+  return strcmp(key, "uuid") != 0 || g_uuid_string_is_valid(value) ? NULL : "has an invalid UUID";
+}
+
+/* Returns I if `key` is nodeI, and otherwise 0. */
+static guint node_of_key(const char *key) {
+  guint64 node = 0;
+  if (g_str_has_prefix(key, "node") && !g_str_has_prefix(key, "node0"))
+    g_ascii_string_to_unsigned(key + strlen("node"), 10, 1, G_MAXUINT, &node, NULL);
+  return (guint)node;
+}
+
+/* Fails at the first line of a file edited by hand that `parse` would ignore or misread. Removes
+ * the spaces after values other than paths. */
+static gboolean check_edits(GKeyFile *file, const char *dir, GError **error) {
+  g_auto(GStrv) groups = g_key_file_get_groups(file, NULL);
+  for (char **group = groups; *group != NULL; group++) {
+    g_auto(GStrv) keys = g_key_file_get_keys(file, *group, NULL, NULL);
+    for (char **key = keys; *key != NULL; key++) {
+      g_autofree char *value = g_key_file_get_value(file, *group, *key, NULL);
+      g_autofree char *bare = g_strchomp(g_strdup(value));
+      const guint node = strcmp(*group, GROUP) == 0 ? node_of_key(*key) : 0;
+      const char *fault =
+          node != 0 ? find_node_fault(file, dir, *key, node) : find_fault(*group, *key, bare);
+      if (g_strv_contains((const char *const *)key + 1, *key))
+        fault = "repeats the key of an earlier line";
+      if (fault != NULL) {
+        g_set_error(error, G_KEY_FILE_ERROR, G_KEY_FILE_ERROR_PARSE, "the line '%s=%s' %s", *key,
+                    value, fault);
+        return FALSE;
+      }
+      if (node == 0 && strcmp(*key, "directory") != 0)
+        g_key_file_set_value(file, *group, *key, bare);
+    }
+  }
+  return TRUE;
+}
+
+static gboolean parse_text(const char *dir, const char *text, gboolean is_edited, QfsStoreConf *out,
+                           GError **error) {
+  g_autoptr(GKeyFile) file = g_key_file_new();
+  if (g_str_has_prefix(text, BYTE_ORDER_MARK))
+    text += strlen(BYTE_ORDER_MARK);
+  if (!g_key_file_load_from_data(file, text, strlen(text), G_KEY_FILE_KEEP_TRANSLATIONS, error))
+    return FALSE;
+  /* A newer format may have other keys, and `parse` refuses it. */
+  const gboolean is_newer = g_key_file_get_uint64(file, GROUP, "format", NULL) > QFS_STORE_FORMAT;
+  return (!is_edited || is_newer || check_edits(file, dir, error)) && parse(file, dir, out, error);
+}
+
 gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreConf *out,
                                   GError **error) {
-  g_autoptr(GKeyFile) file = g_key_file_new();
-  return g_key_file_load_from_data(file, text, strlen(text), G_KEY_FILE_NONE, error) &&
-         parse(file, dir, out, error);
+  return parse_text(dir, text, FALSE, out, error);
 }
 
 /* Returns TRUE if `code`, the errno of qfs_checked_file_read, means that the file is unreadable or
@@ -166,7 +254,8 @@ static gboolean is_damage(int code) {
 gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              GError **error) {
   g_autofree char *path = conf_path(dir);
-  g_autofree char *text = qfs_checked_file_read(path, ANY_OWNER);
+  gboolean is_edited = FALSE;
+  g_autofree char *text = qfs_checked_file_read_full(path, ANY_OWNER, &is_edited);
   const int code = errno;
   if (text == NULL && (code == ENOENT || code == ENOTDIR)) {
     *out_found = FALSE;
@@ -181,7 +270,7 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
                 qfs_plain_file_strerror(code));
     return FALSE;
   }
-  *out_found = qfs_store_conf_from_text(dir, text, out, error);
+  *out_found = parse_text(dir, text, is_edited, out, error);
   return *out_found;
 }
 
@@ -195,6 +284,10 @@ char **qfs_store_conf_guess_node_dirs(const char *dir) {
       continue;
     g_autofree char *node_dir = g_strcompress(value + 1);
     g_ptr_array_add(dirs, g_canonicalize_filename(node_dir, dir));
+    /* An editor may have added white space to every line. */
+    const gsize len = strlen(node_dir);
+    if (strlen(g_strstrip(node_dir)) < len)
+      g_ptr_array_add(dirs, g_canonicalize_filename(node_dir, dir));
   }
   g_ptr_array_add(dirs, NULL);
   return (char **)g_ptr_array_free(dirs, FALSE);

@@ -23,6 +23,9 @@
  *   cut=1766390000             the history cut (cluster/settings.h), if there is one
  *   history=30d                one line for each setting that was given (cluster/settings.h)
  *
+ * A store.conf without a checksum may have been edited by hand. An unknown or repeated key then
+ * counts as damage, and so does a slip in a node's path, such as a space at its end.
+ *
  * In a path that is not valid UTF-8, each non-ASCII byte is written as \ooo.
  *
  * A copy of the store differs from the original in both `directory` and `identity`. If only one

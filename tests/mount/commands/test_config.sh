@@ -199,6 +199,26 @@ sed -i '1d; s/^history=.*/history=10d/' "$store/store.conf"
 mount_store || exit 1
 is "$(setting history)" 10d "store.conf can be edited by hand if its checksum line is deleted"
 unmount_store
+edit_and_mount() { # SED_SCRIPT: edits store.conf by hand, and sets $said to the output of the next mount
+  sed -i 1d "$store/store.conf" && sed -i "$1" "$store/store.conf"
+  said=$("$QUORUMFS" mount -o "store=$store" "$mnt" 2>&1)
+  daemon=$(status_number pid) && echo "$daemon" >>"$work/pids"
+}
+edit_and_mount 's/^history=.*/history = 11d /; s/^uuid=.*/& /; s/$/\r/; 1s/^/\xef\xbb\xbf/'
+is "$(setting history)" 11d "an edit takes effect despite a byte-order mark, CRLF and spaces"
+unmount_store
+edit_and_mount 's/^history=.*/history=10d/; 1i# My store'
+is "$(setting history)" 10d "an edited store.conf may begin with a comment"
+unmount_store
+edit_and_mount 's/^history=.*/History=7h/'
+has "$said" "the line 'History=7h' has a key that is unknown" "mount names the line with an unknown key"
+is "$(setting history)" 10d "the setting keeps its value"
+unmount_store
+edit_and_mount 's/^node[0-9].*/& /'
+has "$said" "the line 'node1=$work/disks/1 ' ends in a space" "mount names a node's path that ends in a space"
+passes "the node is not rebuilt elsewhere" test ! -e "$work/disks/1 "
+is "$(cat "$mnt/k")" kept "the nodes are found in their directories"
+unmount_store
 sed -i '1d; s/^history=.*/history=long/' "$store/store.conf" "${copies[@]}"
 fails_with 2 "store.conf is damaged: invalid setting history=long" "a damaged setting is not replaced by its default" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"

@@ -738,6 +738,53 @@ static void test_damaged_store_conf_without_a_copy_is_refused(Fixture *f, gconst
   assert_repaired(f, &intact);
 }
 
+static void test_slips_in_an_edit_are_named(Fixture *f, gconstpointer data) {
+  static const char *const slips[][2] = {
+      {"history=7h", "belongs in the group [settings]"},
+      {"Node1=/a", "unknown in [store]"},
+      {"[settings]\nhistory[1]=7h", "unknown in [settings]"},
+      {"[Settings]\nhistory=7h", "'history=7h' is in a group other than"},
+      {"[settings]\nhistory=7h\nhistory=2h", "repeats the key"},
+      {"places=four", "'places=four' does not have a number"},
+      {"node4=/a", "a node that the store does not have"},
+      {"node1=\"/a\"", "does not begin with /"},
+      {"node1=~/a", "does not begin with /"},
+      {"node1=./a\t", "ends in a space"},
+      {"node1=./a # new disk", "has a comment"},
+  };
+  g_autofree char *uuid = make_ready(f);
+  g_autofree char *start =
+      g_strdup_printf("[store]\nformat=1\nuuid=%s\nnodes=3\nreplicas=2\n", uuid);
+  QfsStoreConf conf = {0};
+  gboolean found = FALSE;
+  for (gsize i = 0; i < G_N_ELEMENTS(slips); i++) {
+    g_autoptr(GError) error = NULL;
+    g_autofree char *text = g_strconcat(start, slips[i][0], "\n", NULL);
+    set_conf(f, text);
+    g_assert_false(qfs_store_conf_read(f->config.store, &conf, &found, &error));
+    g_assert_nonnull(strstr(error->message, slips[i][1]));
+  }
+  /* Every key that a release has written is accepted, and so is an odd directory that exists. */
+  g_autofree char *odd = g_build_filename(f->config.store, "a #1 ", NULL);
+  g_autofree char *text = g_strconcat(
+      start,
+      "state=ready\nplaces=4\ngiven_up=2\ngiven_up_ms=5\nnode4=./a #1 \n"
+      "directory=/a\nidentity=8:1 2 3.4\n[settings]\nrevision=1\ncut=2\nsync=on\nsize=1G\n"
+      "compression=none\nhistory=1d\nhistory_size=1G\nsnapshot_interval=1s\n"
+      "tombstone_grace=1d\nscrub_interval=1d\n",
+      NULL);
+  g_assert_cmpint(g_mkdir_with_parents(odd, 0700), ==, 0);
+  set_conf(f, text);
+  g_assert_true(qfs_store_conf_read(f->config.store, &conf, &found, NULL));
+  g_assert_cmpstr(conf.node_dirs[3], ==, odd);
+  /* Under a checksum, that directory may also be away. */
+  g_assert_true(qfs_store_conf_write(f->config.store, &conf, NULL));
+  qfs_store_conf_clear(&conf);
+  g_assert_cmpint(rmdir(odd), ==, 0);
+  g_assert_true(qfs_store_conf_read(f->config.store, &conf, &found, NULL));
+  qfs_store_conf_clear(&conf);
+}
+
 static void test_conf_of_other_store(Fixture *f, gconstpointer data) {
   /* The intact store.conf of another store is used neither as store.conf nor as a node's copy. */
   g_auto(Intact) intact = make_intact(f, FALSE);
@@ -799,6 +846,7 @@ int main(int argc, char **argv) {
       test_damaged_store_conf_is_restored_from_a_node);
   ADD("damaged-store-conf-without-a-copy-is-refused",
       test_damaged_store_conf_without_a_copy_is_refused);
+  ADD("slips-in-an-edit-are-named", test_slips_in_an_edit_are_named);
   ADD("store-conf-of-another-store-is-not-used", test_conf_of_other_store);
   ADD("damaged-time-of-the-last-scrub-is-ignored", test_damaged_time_of_the_last_scrub_is_ignored);
 #undef ADD
