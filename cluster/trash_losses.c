@@ -13,10 +13,9 @@ typedef struct {
 } Extent;
 
 typedef struct {
-  guint64 number;                  /* First, because it is the hash table key. */
-  guint64 first_until, last_until; /* Of all its rows. */
-  Extent losses;                   /* Those that a new range would cover. */
-  Extent range, durable_range;     /* Its newest range, and the newest on stable storage. */
+  guint64 number;              /* First, because it is the hash table key. */
+  Extent losses;               /* Those that a new range would cover. */
+  Extent range, durable_range; /* Its newest range, and the newest on stable storage. */
 } Directory;
 
 typedef struct {
@@ -28,7 +27,6 @@ struct QfsLosses {
   Survey last, current; /* The last complete sweep, and the running one. */
   char *entry_key; /* The key of the last deletion that was noted if that is an entry, or NULL. */
   Extent unstored;
-  gboolean has_waiting_surplus;
 };
 
 static Survey survey_new(guint64 horizon) {
@@ -68,8 +66,7 @@ static gboolean covers(Extent range, Extent part) {
 static Directory *current_directory(QfsLosses *losses, guint64 number) {
   Directory *directory = g_hash_table_lookup(losses->current.directories, &number);
   if (directory == NULL) {
-    directory =
-        g_memdup2(&(Directory){.number = number, .first_until = G_MAXUINT64}, sizeof(Directory));
+    directory = g_memdup2(&(Directory){.number = number}, sizeof(Directory));
     g_hash_table_add(losses->current.directories, directory);
   }
   return directory;
@@ -86,7 +83,6 @@ void qfs_losses_begin(QfsLosses *losses, guint64 horizon) {
   g_hash_table_remove_all(losses->current.directories);
   g_clear_pointer(&losses->entry_key, g_free);
   losses->current.horizon = horizon;
-  losses->has_waiting_surplus = FALSE;
 }
 
 static gboolean is_covered(const QfsLosses *losses, guint64 number, Extent loss,
@@ -103,8 +99,6 @@ gboolean qfs_losses_note(QfsLosses *losses, const QfsRecord *row, const char *ke
                  is_range = qfs_name_is_range(qfs_key_name(key)),
                  follows_entry = g_strcmp0(key, losses->entry_key) == 0;
   Directory *directory = current_directory(losses, is_of_store ? WHOLE_STORE : qfs_key_dir(key));
-  directory->first_until = MIN(directory->first_until, is_range ? 0 : until);
-  directory->last_until = MAX(directory->last_until, until);
   if (qfs_trash_entry_is_replaced(row))
     return TRUE;
   g_free(losses->entry_key);
@@ -124,19 +118,6 @@ gboolean qfs_losses_note(QfsLosses *losses, const QfsRecord *row, const char *ke
 
 void qfs_losses_note_unstored(QfsLosses *losses, const QfsRecord *loss) {
   extend(&losses->unstored, extent_of(loss, loss->seq));
-}
-
-QfsSurplusFate qfs_losses_judge_surplus(QfsLosses *losses, const QfsRecord *entry, guint64 until) {
-  if (entry->kind != QFS_KIND_DIRECTORY)
-    return QFS_SURPLUS_GOES;
-  if (until > losses->last.horizon) {
-    losses->has_waiting_surplus = TRUE;
-    return QFS_SURPLUS_WAITS;
-  }
-  const Directory *rows = g_hash_table_lookup(losses->last.directories, &entry->number);
-  return rows != NULL && rows->first_until <= until && rows->last_until > entry->inherited_until
-             ? QFS_SURPLUS_IS_LOST
-             : QFS_SURPLUS_GOES;
 }
 
 /* ---- Choosing the ranges ---- */
@@ -200,7 +181,7 @@ GPtrArray *qfs_losses_end(QfsLosses *losses, guint limit, gboolean *out_is_unfin
     losses->unstored = (Extent){0};
   extend(&store->losses, losses->unstored);
   add_range(ranges, store);
-  *out_is_unfinished = has_too_many || losses->has_waiting_surplus || losses->unstored.count != 0;
+  *out_is_unfinished = has_too_many || losses->unstored.count != 0;
   g_hash_table_unref(losses->last.directories);
   losses->last = losses->current;
   losses->current = survey_new(0);

@@ -34,15 +34,6 @@ gboolean qfs_losses_note(QfsLosses *losses, const QfsRecord *row, const char *ke
 /* Notes a loss that could not be stored. The following sweeps return a range for it until they find one. */
 void qfs_losses_note_unstored(QfsLosses *losses, const QfsRecord *loss);
 
-typedef enum {
-  QFS_SURPLUS_GOES,
-  QFS_SURPLUS_IS_LOST, /* It is a directory with rows in the trash, which become unreachable. */
-  QFS_SURPLUS_WAITS,   /* It is a directory, and only a later sweep can know its rows. */
-} QfsSurplusFate;
-
-/* Decides on an entry that qfs_trash_entry_take_surplus has returned. */
-QfsSurplusFate qfs_losses_judge_surplus(QfsLosses *losses, const QfsRecord *entry, guint64 until);
-
 /* Ends a sweep that has seen all rows. Returns a new array of the ranges to store (QfsRecord), each
  * with the highest UNTIL that it covers as its `seq`. Sets *out_is_unfinished if another sweep is needed.
  * `limit` is the number of losses that may stay, at most QFS_LOSSES_MAX. */

@@ -61,14 +61,14 @@ static void add_points(GArray *points, const QfsDeleted *node) {
   const guint entries = node->entries->len;
   for (guint i = 0; !node->is_sidecar && i < entries + node->losses->len; i++) {
     const QfsRecord *row = i < entries ? node->entries->pdata[i] : node->losses->pdata[i - entries];
-    const QfsRestorePoint point = {.node = node,
-                                   .row = row,
-                                   .named_ns = i < entries ? qfs_deleted_named_ns(node, i) : 0,
-                                   .time_ns = qfs_trash_entry_time(row),
-                                   .is_wanted = qfs_deleted_is_missing(node) ||
-                                                (row->kind != QFS_KIND_DIRECTORY &&
-                                                 !S_ISDIR(row->attr.mode) &&
-                                                 row->attr.mtime_ns != node->live->attr.mtime_ns)};
+    const QfsRestorePoint point = {
+        .node = node,
+        .row = row,
+        .named_ns = i < entries ? qfs_deleted_named_ns(node, i) : row->attr.btime_ns,
+        .time_ns = qfs_trash_entry_time(row),
+        .is_wanted = qfs_deleted_is_missing(node) ||
+                     (row->kind != QFS_KIND_DIRECTORY && !S_ISDIR(row->attr.mode) &&
+                      row->attr.mtime_ns != node->live->attr.mtime_ns)};
     if (qfs_trash_entry_extends_removal(row) &&
         (i >= entries || !qfs_deleted_was_renamed_over(node, i)))
       g_array_append_val(points, point);

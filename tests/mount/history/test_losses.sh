@@ -73,6 +73,19 @@ for _ in 1 2 3 4; do "$QUORUMFS" put -q --ttl 1h "$mnt/renewed/a" lease && sleep
 "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete_offered "$mnt/renewed"
 is "$? $(cat "$mnt"/renewed/{a,b} | xargs)" "0 permanent permanent" "nor do many such keys displace it"
 
+# --- a file that later ones of its name displace ---
+mkdir "$mnt/displaced" && echo first | tee "$mnt/displaced/a" >"$mnt/displaced/b" && rm "$mnt"/displaced/{a,b}
+# The shortest-lived file is displaced, so the later ones must outlive the first.
+for _ in 1 2 3; do echo later >"$mnt/displaced/b" && sleep 1 && rm "$mnt/displaced/b"; done
+for _ in 1 2 3 4 5; do touch "$mnt/displaced/lock" && rm "$mnt/displaced/lock"; done
+at=$(entry_of 1 "$mnt/displaced/a")
+for when in before after; do
+  undelete --at "$at" "$mnt/displaced" 2>"$work/errors"
+  is "$? $(names "$mnt/displaced") $(grep -o '[a-z]*: an earlier file' "$work/errors")" "1 a b: an earlier file" \
+    "a displaced file is reported $when a sweep, unlike those that were created later"
+  "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null
+done
+
 # --- while a queue fills the budget ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 "$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 5M || echo 15M)" >/dev/null 2>&1

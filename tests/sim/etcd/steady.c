@@ -125,6 +125,7 @@ static void test_dead_host_delays_once(void) {
 /* ---- Background work ---- */
 
 #define OLD_FILES 1000
+#define LOCKS 3 /* In each step. A later lock displaces each from the trash, which leaves a loss. */
 #define QUEUE_LENGTH 5
 #define VISIT_S 3 /* The time between short mounts, which is less than SITE_GARBAGE_DELAY_S. */
 
@@ -155,7 +156,7 @@ static void work(Site *site, Host *host, guint step) {
   if (step >= QUEUE_LENGTH)
     ASSERT_OK(site_remove(site, host, done));
   append_line(site, host);
-  for (guint i = 0; i < 3; i++) {
+  for (guint i = 0; i < LOCKS; i++) {
     g_autoptr(QfsRequest) lock = qfs_request_new(QFS_REQUEST_CREATE, "lock", NULL, NULL);
     lock->create.kind = QFS_KIND_DIRECTORY;
     lock->create.file.attr.mode = S_IFDIR | 0755;
@@ -208,7 +209,7 @@ static void test_jobs_end_while_hosts_come_and_go(void) {
     g_autofree char *objects = site_objects(site, FALSE);
     g_assert_cmpstr(objects, ==, "");
     g_assert_cmpint(site->live.server->compacted, >=, revision);
-    g_assert_cmpuint(count_keys(site, ETCD_TRASH), <, 3 * retention_s);
+    g_assert_cmpuint(count_keys(site, ETCD_TRASH), <, (3 + LOCKS) * retention_s);
     g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), <, 2 * retention_s);
     g_assert_cmpuint(count_keys(site, ETCD_GARBAGE), <, retention_s);
   }
@@ -225,7 +226,7 @@ static void test_sweeps_follow_change(void) {
   work_with_visitors(site, host, 0, steps);
   /* An eighth of new rows causes up to three sweeps. */
   g_assert_cmpuint(site->live.trash_rows_read, <=, 3 * 9 * added_rows);
-  g_assert_cmpuint(count_keys(site, ETCD_TRASH), <, (OLD_FILES + steps) * 5 / 4);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), <, (OLD_FILES + (1 + LOCKS) * steps) * 5 / 4);
 }
 
 static void test_small_change_is_swept_within_an_hour(void) {

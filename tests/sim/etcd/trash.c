@@ -170,7 +170,8 @@ static void test_name_keeps_few_entries(void) {
   for (gsize size = 1; size <= 6; size++)
     put_and_remove(site, host, "often", size);
   site_run(site, SWEPT_MS);
-  assert_trash(site, host, "busy:1 busy:2 busy:3 often:4 often:5 often:6");
+  assert_trash(site, host,
+               "busy:1 busy:2 busy:3 often:lost often:lost often:lost often:4 often:5 often:6");
 }
 
 static void test_every_hard_link_finds_its_file(void) {
