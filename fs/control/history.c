@@ -105,6 +105,9 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
     status_add_text(json, "expires", expires);
     g_autofree char *gap = snapshot->gap_s != 0 ? qfs_snapshot_time_text(snapshot->gap_s) : NULL;
     status_add_text(json, "gap", gap);
+    const gint64 current_for_s = qfs_snapshot_list_current_for(
+        status->snapshots, i, status->snapshot_interval_ms, g_get_real_time() / G_USEC_PER_SEC);
+    status_add_number(json, "current_for_s", (guint64)current_for_s);
     json_builder_end_object(json);
   }
   json_builder_end_array(json);

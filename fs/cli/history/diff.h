@@ -29,6 +29,7 @@ typedef struct {
   QfsDiffKind kind;
   char *from, *to; /* The paths below the mount point in the two states; NULL where it is absent. */
   gboolean is_directory;
+  gint64 born_ns; /* The birth time of the file at `to`, or 0. */
 } QfsDiffChange;
 
 /* Returns a new array of the QfsDiffChanges that concern history->key, sorted by path. The states

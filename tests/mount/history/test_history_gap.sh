@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Goal: the history commands and .quorumfs/at refuse a time whose snapshot was discarded or never taken, also after a
-# remount. Expiry by age is no reason to refuse.
+# remount. Expiry by age leaves no gap.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=5000
 
 # The snapshots are only listed here, because reading one would protect it for a minute.
@@ -77,7 +78,7 @@ export expired
 "$QUORUMFS" config "$mnt" history=1s >/dev/null 2>&1
 has_expired() { echo x >>"$mnt/change" && not exists "$expired"; }
 passes "a snapshot expires by age" within 60 has_expired
-passes "its time then selects the older snapshot" restores_old "$expired"
+asks "choose one of the nearest" "its time then only offers the older snapshot" restores_old "$expired"
 # The newest snapshot has a gap while the one that is due is being stored.
 passes "discarded snapshots are forgotten when they would have expired" \
   jq -e '[.snapshots[] | select(.name | IN("first", "second", "third")) | .gap] == [null, null, null]' \

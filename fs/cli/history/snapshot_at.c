@@ -1,0 +1,141 @@
+/* snapshot_at.c - compares a snapshot with the next one and with the trash. See snapshot_at.h. */
+#include "fs/cli/history/snapshot_at.h"
+
+#include "fs/cli/history/choice.h"
+#include "fs/cli/history/diff.h"
+#include "fs/cli/history/timeline.h"
+#include "storage/record/hash.h"
+
+#define NS_PER_S G_GINT64_CONSTANT(1000000000)
+
+typedef struct {
+  const CliHistory *history;
+  int snapshot;            /* A descriptor of its root directory. */
+  gint64 start_ns, end_ns; /* The second that the user has named, or the instant of an age. */
+  gint64 next_s;           /* The time of the next snapshot, or G_MAXINT64. */
+  GHashTable *unchanged;   /* The set of the paths that are known to have lasted until `end_ns`. */
+} Inquiry;
+
+/* Returns FALSE if one of the `rows` that the trash has for `node` may have been current at the time,
+ * and is not in the snapshot. */
+static gboolean rows_agree(Inquiry *inquiry, const QfsDeleted *node, const GPtrArray *rows) {
+  for (guint i = 0; i < rows->len && !qfs_name_is_range(node->name); i++) {
+    const QfsRecord *row = rows->pdata[i];
+    const gint64 until_ns = qfs_trash_entry_time(row);
+    if (until_ns < inquiry->start_ns || until_ns / NS_PER_S > inquiry->next_s ||
+        row->attr.btime_ns >= inquiry->end_ns)
+      continue;
+    g_autofree char *key = qfs_deleted_path(node, "");
+    g_auto(QfsVersion) old = qfs_version_find(inquiry->snapshot, key);
+    if (old.error != 0)
+      return FALSE;
+    /* The removal of its files has advanced the ctime of a directory. */
+    const gboolean is_directory = row->kind == QFS_KIND_DIRECTORY;
+    if (qfs_record_is_loss(row) || (!is_directory && row->attr.ctime_ns >= inquiry->end_ns))
+      continue;
+    g_auto(QfsVersion) kept = qfs_deleted_find(inquiry->history->store, node, row);
+    if (kept.error != 0 || (is_directory ? !qfs_version_has_same_access(&old, &kept)
+                                         : qfs_version_compare(&old, &kept) != QFS_NOTHING_DIFFERS))
+      return FALSE;
+    if (until_ns >= inquiry->end_ns)
+      g_hash_table_add(inquiry->unchanged, g_steal_pointer(&key));
+  }
+  return TRUE;
+}
+
+static gboolean trash_agrees(Inquiry *inquiry, QfsDeleted *top) {
+  g_autoptr(GPtrArray) all = qfs_deleted_all(top);
+  for (guint i = 0; i < all->len; i++) {
+    const QfsDeleted *node = all->pdata[i];
+    if (!rows_agree(inquiry, node, node->entries) || !rows_agree(inquiry, node, node->replaced) ||
+        !rows_agree(inquiry, node, node->losses))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static gboolean are_all_later(const Inquiry *inquiry, const GArray *changes) {
+  for (guint i = 0; i < changes->len; i++) {
+    const QfsDiffChange *change = &g_array_index(changes, QfsDiffChange, i);
+    if (change->kind == QFS_DIFF_ADDED
+            ? change->born_ns < inquiry->end_ns
+            : change->kind == QFS_DIFF_RENAMED ||
+                  !g_hash_table_contains(inquiry->unchanged, change->from))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static int ask(const CliHistory *history, const char *given, JsonObject *before,
+               JsonObject *after) {
+  g_autoptr(JsonArray) choices = json_array_new();
+  g_autoptr(GString) text = g_string_new(NULL);
+  if (after != NULL)
+    qfs_timeline_offer(history, cli_history_when(after), cli_history_time(after),
+                       "the next snapshot", choices, text);
+  qfs_timeline_offer(history, cli_history_when(before), cli_history_time(before),
+                     "the last snapshot before", choices, text);
+  g_autofree char *message = g_strdup_printf(
+      "%s: %s: no snapshot shows its state at %s; nothing was changed; choose one of the nearest:",
+      history->command, history->path, given);
+  cli_fail_ambiguous(message, choices, text->str);
+  return CLI_FAILED;
+}
+
+/* Returns the first readable snapshot after `snapshot`, or NULL. */
+static JsonObject *snapshot_after(JsonObject *status, JsonObject *snapshot) {
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+    JsonObject *next = json_array_get_object_element(snapshots, i);
+    if (cli_number(next, "id") > cli_number(snapshot, "id") &&
+        !json_object_get_boolean_member_with_default(next, "damaged", FALSE))
+      return next;
+  }
+  return NULL;
+}
+
+int qfs_snapshot_at_check(const CliHistory *history, const char *given, const char *snapshot,
+                          gint64 now_us) {
+  const gint64 now_s = now_us / G_USEC_PER_SEC;
+  g_autofree char *age = g_strconcat(*given == '-' ? "" : "-", given, NULL);
+  gint64 time_s;
+  const gboolean is_age = qfs_snapshot_time_parse(age, now_s, &time_s);
+  if (g_str_equal(given, snapshot) || !(is_age || qfs_snapshot_time_parse(given, now_s, &time_s)))
+    return CLI_OK;
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *store = cli_history_status(history, parser);
+  JsonObject *before = store != NULL ? cli_history_snapshot(store, snapshot) : NULL;
+  if (before == NULL)
+    return store != NULL ? cli_history_fail(history, snapshot, ESTALE) : CLI_FAILED;
+  if (time_s <= cli_history_time(before) + cli_number(before, "current_for_s"))
+    return CLI_OK;
+  JsonObject *after = snapshot_after(store, before);
+  g_auto(CliFd) from = cli_history_open(history, snapshot),
+                to = cli_history_open(history, after != NULL ? cli_history_when(after) : NULL);
+  if (from < 0 || to < 0)
+    return cli_history_fail(history, snapshot, ESTALE);
+  int status;
+  g_autoptr(GArray) changes =
+      qfs_diff(history, (QfsDiffState){(guint64)cli_number(before, "id"), from},
+               (QfsDiffState){after != NULL ? (guint64)cli_number(after, "id") : 0, to}, &status);
+  g_autoptr(QfsDeleted) top = status == CLI_OK ? qfs_deleted_load(history, QFS_LOAD_TREE) : NULL;
+  g_autoptr(GHashTable) unchanged = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  const gint64 start_ns = time_s * NS_PER_S + (is_age ? now_us % G_USEC_PER_SEC * 1000 : 0);
+  Inquiry inquiry = {.history = history,
+                     .snapshot = from,
+                     .start_ns = start_ns,
+                     .end_ns = start_ns + (is_age ? 0 : NS_PER_S),
+                     .next_s = after != NULL ? cli_history_time(after) : G_MAXINT64,
+                     .unchanged = unchanged};
+  return top != NULL && trash_agrees(&inquiry, top) && are_all_later(&inquiry, changes)
+             ? CLI_OK
+             : ask(history, given, before, after);
+}
+
+static int check_now(const CliHistory *history, const char *given, const char *snapshot) {
+  return qfs_snapshot_at_check(history, given, snapshot, g_get_real_time());
+}
+
+int qfs_snapshot_at_resolve(const CliHistory *history, char **when) {
+  return cli_history_resolve_if(history, when, check_now);
+}
