@@ -204,6 +204,11 @@ gboolean qfs_directory_admits_no_more(const QfsVersion *to, const QfsVersion *fr
          qfs_protection_admits_no_more(&now, &before);
 }
 
+gboolean qfs_directory_was_opened(const QfsVersion *from, const QfsVersion *to) {
+  return (from->st.st_mode & S_IXOTH) == 0 && (to->st.st_mode & (S_IXGRP | S_IXOTH)) != 0 &&
+         !qfs_directory_grants_no_more(to, from);
+}
+
 gboolean qfs_directory_exposes(const QfsVersion *from, const QfsVersion *to,
                                gboolean parent_exposes) {
   return !is_same_directory(from, to) &&

@@ -102,9 +102,9 @@ is "$(entries "$mnt/second" path)" "[]" "a new directory does not take the entri
 fails_with 1 "nothing is missing" "nor does it report them as lost" undelete "$mnt/second"
 undelete_offered "$mnt/first"
 is "$(names "$mnt/first")" "$tree" "they return at the old path"
-chmod 700 "$mnt/first" && { is_over_etcd || mkdir "$mnt/.quorumfs/snapshots/private"; }
+chmod 711 "$mnt/first" && { is_over_etcd || mkdir "$mnt/.quorumfs/snapshots/private"; }
 rm "$mnt/first/a" && chmod 755 "$mnt/first"
-passes "chmod does not keep files out of their own directory" undelete "$mnt/first/a"
+passes "chmod does not keep files out of a directory that everyone could search" undelete "$mnt/first/a"
 if ! is_over_etcd; then
   rm "$mnt/first/a"
   passes "nor does it with --at" undelete --at private "$mnt/first"

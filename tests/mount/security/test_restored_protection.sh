@@ -58,6 +58,21 @@ undelete shared/d --into "$work/last" && undelete --all shared/d --into "$work/a
 is "$(stat -c %a:%u "$work"/{last,all}/d | xargs) $(cat "$work"/{last,all}/d/sub/secret | xargs)" \
   "700:5002 700:5002 salary salary" "--into restores the files inside their own directory"
 
+# --- directories that were private at the deletion ---
+mkdir -m 700 young old && mkdir old/sub && echo secret | tee young/f >old/sub/f
+rm young/f && chmod 755 young
+"$QUORUMFS" snapshot create closed "$mnt" >/dev/null
+rm old/sub/f && chmod 755 old && touch old/index
+for arguments in "undelete young" "undelete young/f" "undelete old" "undelete old/sub/f" "undelete --at closed old" \
+  "restore --at previous old/sub/f" "restore --at closed old/sub/f"; do
+  # shellcheck disable=SC2086
+  "$QUORUMFS" $arguments &>"$work/errors"
+  is "$? $(find young old -name f)" "1 " "$arguments does not publish a file whose directory was opened"
+done
+passes "--into returns it" undelete --into "$(mktemp -d -p "$work")" young/f
+chmod 700 old
+passes "it also returns once its directory is private again" undelete old/sub/f
+
 # replaced OLD NEW: prints the status of undelete after a directory with the ACL OLD has given way to one with NEW.
 replaced() {
   local d
