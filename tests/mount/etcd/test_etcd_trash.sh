@@ -111,7 +111,8 @@ is "$("$QUORUMFS" undelete --list --json "$b/open" | jq -c '[.entries[].readable
 has "$("$QUORUMFS" undelete --list "$b/open")" "open/removed  (unreadable)" "--list marks an unreadable entry"
 
 has "$("$QUORUMFS" gc --history "$b" 2>&1)" "emptied the trash" "gc --history empties the trash"
-is "$(count_keys data/t) $(host_status b .trash_bytes)" "0 0" "no entry is left"
+listed=$("$QUORUMFS" undelete --list --json "$b" | jq '.entries | length')
+is "$listed $(($(count_keys data/t) <= 1)) $(host_status b .trash_bytes)" "0 1 0" "at most an expiry mark is left"
 
 # ---- gc --history reaches its daemon late; a full pipe delays it at its announcement ----
 mkfifo "$work/pipe" && exec 3<>"$work/pipe"

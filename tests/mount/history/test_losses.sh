@@ -86,6 +86,13 @@ for when in before after; do
   "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null
 done
 
+# --- a removal that gc --history interrupts ---
+mkdir "$mnt/halved" && touch "$mnt"/halved/{a,b} && rm "$mnt/halved/a"
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+rm "$mnt/halved/b"
+fails_with 1 "no longer in the trash" "the second half of a removal does not pass for the whole" undelete "$mnt/halved"
+is "$(names "$mnt/halved")" b "it returns nevertheless"
+
 # --- while a queue fills the budget ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 "$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 5M || echo 15M)" >/dev/null 2>&1
