@@ -18,7 +18,7 @@
  * names have certainly been destroyed, each directory that may have lost a file gets a placeholder named
  * QFS_LOST_FILES_NAME instead. If there are many such directories, only the root gets one.
  *
- * A missing chunk file may only have been left out of a restore, but a salvage gives its data up for
+ * A missing or short chunk file may only come from an unfinished restore, but a salvage gives its data up for
  * good. The salvage therefore fails if the store may have no other copy. An empty file is accepted.
  *
  * No other node can supply the node's metadata, so it is stored twice in the database (schema.c)
@@ -75,7 +75,7 @@ typedef struct {
 QfsSalvageSpace qfs_salvage_measure(const char *dir);
 
 /* Rewrites the database in `dir`. If `peers` is NULL, its rows must match their sums, and its chunk file
- * must not be missing. *out_report must be zeroed, unless it is NULL.
+ * must be whole. *out_report must be zeroed, unless it is NULL.
  *
  * A failure loses nothing. Either the replica is unchanged, or only the last step has failed, which moves
  * the complete new database into the place of the deleted one; the next opening or salvage then finishes

@@ -26,7 +26,7 @@ follow_remedy() { bash -c "$(remedies | sed -n "s/.*$1.* with: //p" | grep . || 
 
 # Each kind of damage has a function that causes it in a node's directory, and one that undoes it. The second also gets
 # a copy of the directory from before the damage.
-damages=(corrupt_redo_log lost_metadata symbolic_link missing_database missing_chunk_file)
+damages=(corrupt_redo_log lost_metadata symbolic_link missing_database missing_chunk_file short_chunk_file)
 
 cause_corrupt_redo_log() {
   for log in "$1"/replica.db-{redo,mirror}; do printf XXXX | dd of="$log" bs=1 seek=20 conv=notrunc status=none; done
@@ -44,6 +44,9 @@ undo_missing_database() { cp "$2/replica.db" "$1"; }
 
 cause_missing_chunk_file() { rm "$1/replica.db-data"; }
 undo_missing_chunk_file() { cp "$2/replica.db-data" "$1"; }
+
+cause_short_chunk_file() { truncate -s 4096 "$1/replica.db-data"; }
+undo_short_chunk_file() { undo_missing_chunk_file "$@"; }
 
 cause() { for node in "${@:2}"; do "cause_$1" "$store/node-$node" || exit 1; done; } # DAMAGE NODE...
 undo() { for node in "${@:2}"; do "undo_$1" "$store/node-$node" "$work/crashed/node-$node" || exit 1; done; }
@@ -189,6 +192,15 @@ cause missing_chunk_file 2
 : >"$store/node-2/replica.db-data"
 mount_store || exit 1
 passes "an empty chunk file gives them up, and the small files are served" within 60 read_all synced
+unmount_store
+restore single
+cause short_chunk_file 2
+mount_store || exit 1
+passes "a node whose only copy of some chunks is cut off fails" within 60 are_kept 2
+unmount_store
+truncate -s "$(grep -oP 'node-2/.* extend it to \K\d+' "$work/log" | tail -1)" "$store/node-2/replica.db-data"
+mount_store || exit 1
+passes "the size that the log names gives them up" within 60 read_all synced
 unmount_store
 
 # One node of two is no majority, so the store never gets to spare the other.

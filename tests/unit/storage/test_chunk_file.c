@@ -656,12 +656,10 @@ static void missing_chunk_file_is_detected(Fixture *fixture, gconstpointer data)
     g_assert_null(qfs_sqlite_replica_open(left.dir, 3, TRUE, FALSE, &error));
     g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
     QfsSalvagePeers peers = {.dirs = (char *[]){NULL}, .is_needed = TRUE};
-    if (harm[i] == delete_file) {
-      /* The file may come back, so neither a conversion nor a needed node gives its data up. */
-      g_assert_false(qfs_replica_salvage(left.dir, 3, NULL, NULL, NULL));
-      g_assert_false(qfs_replica_salvage(left.dir, 3, &peers, NULL, NULL));
-      peers.is_needed = FALSE;
-    }
+    /* The file may come back, so neither a conversion nor a needed node gives its data up. */
+    g_assert_false(qfs_replica_salvage(left.dir, 3, NULL, NULL, NULL));
+    g_assert_false(qfs_replica_salvage(left.dir, 3, &peers, NULL, NULL));
+    peers.is_needed = FALSE;
     g_assert_true(qfs_replica_salvage(left.dir, 3, &peers, NULL, NULL));
     fixture_open(&left);
     assert_text(left.replica, "first", "1");
