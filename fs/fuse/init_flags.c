@@ -33,6 +33,9 @@ static gboolean capture_reply(QfsFs *fs, const struct fuse_buf *request, Reply *
   int ends[2];
   if (device < 0)
     return FALSE;
+  /* ThreadSanitizer does not follow fcntl, and would forget that the device orders a reply before
+   * the next request. */
+  dup3(fd, device, O_CLOEXEC);
   gboolean found = FALSE;
   if (socketpair(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) == 0) {
     dup3(ends[1], fd, O_CLOEXEC);

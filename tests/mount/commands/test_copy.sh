@@ -127,7 +127,8 @@ is "$(trees compare "$a" "$b" atime_ns blocks)" "" "both stores are equal after 
 
 echo x >"$a/tried" && ln "$a/tried" "$a/tried-link" && echo x >"$a/tried-alone"
 for name in tried tried-alone; do "$QUORUMFS" delete -q -t 18000000000000000000 "$b/$name"; done
-is "$(copy --merge "$a" "$b" | sed -n 's/: skipped, because the target has a newer deletion of this file//p' | sort | xargs)" \
+is "$(copy --merge "$a" "$b" |
+  sed -n 's/: skipped, because the target has a newer deletion of this file//p' | sort | xargs)" \
   "quorumfs: copy: tried quorumfs: copy: tried-alone" "copy reports the files that the target deleted later"
 
 # ---- invalid arguments ----

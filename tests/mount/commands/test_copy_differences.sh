@@ -12,7 +12,8 @@ reported() { # [OPTION]: prints the names that a copy reports, and its exit stat
   local said status
   said=$("$QUORUMFS" copy -q "$@" "$from" "$to" 2>&1)
   status=$?
-  echo "$(sed -nE 's/^quorumfs: copy: ([^ ]*): (exists only|skipped).*/\1/p' <<<"$said" | LC_ALL=C sort | xargs):$status"
+  echo "$(sed -nE 's/^quorumfs: copy: ([^ ]*): (exists only|skipped).*/\1/p' <<<"$said" |
+    LC_ALL=C sort | xargs):$status"
 }
 
 # The target is the store under test, so that it also runs over etcd.

@@ -53,7 +53,8 @@ is "$(xargs <open/plain)" "program late" "any other file is reused"
 
 mkdir -m 700 private && echo secret >private/f && snap private
 rm -r private && mkdir -m 755 private
-fails_with 1 "was replaced" "a file is not restored into a directory that grants more" q restore --at private private/f
+fails_with 1 "wider permissions" "a file is not restored into a directory that grants more" \
+  q restore --at private private/f
 for at in 2 3 4 5 6 7; do
   {
     LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$at QFS_FAULT_KILLS=1 "$QUORUMFS" restore --at private private

@@ -37,7 +37,8 @@ tell spared 'set 1 NEW' msync >/dev/null
 start_nodes
 overwrite "$mnt/spared" $((2 * page)) 3
 python3 -c 'import os, sys; os.lseek(os.open(sys.argv[1], os.O_RDONLY), 0, os.SEEK_HOLE)' "$mnt/spared"
-is "$(tell spared 'get 1') $(tell spared 'get 2')" "NEW www" "a write to another page, or a search for holes, drops none"
+is "$(tell spared 'get 1') $(tell spared 'get 2')" "NEW www" \
+  "a write to another page, or a search for holes, drops none"
 end_program spared
 rm "$mnt/spared"
 
