@@ -299,6 +299,7 @@ matches "a row that is not known to have reached all replicas is kept"
 
 for ending in ' ' à Å; do
   store=$work/ending-$ending
+  mkdir "$store" "$work/node$ending"
   mount_store "node1=$work/node$ending,nodes=1,replicas=1" && echo value >"$mnt/file" || exit 1
   close_store
   matches "a node whose path ends in '$ending' is found"

@@ -319,8 +319,11 @@ def try_command(case, command, times):
 
     if result.returncode == 0:
         return "right"
-    require(command not in guide_commands(case.history), "refused a row of the guide")
-    if offers := offers_in(result):
+    offers = offers_in(result)
+    # This store takes no snapshot unasked, so it cannot know that nothing changed between the last one and TIME.
+    may_ask = offers and command == "restore d --at TIME-1"
+    require(may_ask or command not in guide_commands(case.history), "refused a row of the guide")
+    if offers:
         check_right_version_is_offered(case, path, steps, offers)
         try_offers(case, offers)
         return "offered"

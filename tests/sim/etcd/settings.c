@@ -270,7 +270,11 @@ static void test_measuring_deletes_nothing(void) {
   site_run(site, 3000);
   g_assert_cmpint(trash_command(site, host, QFS_SNAPSHOTS_MEASURE), ==, QFS_OK);
   site_run(site, 3000);
-  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 1);
+  g_autoptr(GArray) rows = server_rows(site->live.server, ETCD_TRASH, G_MAXINT64);
+  g_assert_cmpuint(rows->len, ==, 1);
+  g_autoptr(QfsRecord) entry =
+      etcd_trash_row_decode(&g_array_index(rows, EtcdRow, 0), NULL, NULL, NULL);
+  g_assert_true(qfs_record_exists(entry)); /* An expiry would leave one row too, its mark. */
 }
 
 /* ---- Mount options ---- */
