@@ -49,6 +49,8 @@ const char *qfs_status_name(QfsStatus status) {
     return "expired";
   case QFS_TOO_LATE:
     return "too-late";
+  case QFS_TOO_OLD:
+    return "too-old";
   }
   return "?";
 }

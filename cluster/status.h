@@ -37,6 +37,9 @@ typedef enum {
   QFS_EXPIRED,
   /* The deadline that the request would set has passed (QFS_WRITE_TTL). Nothing was applied. */
   QFS_TOO_LATE,
+  /* The explicit timestamp of a new file does not exceed a floor above it, so the store cannot tell
+   * whether a later deletion has superseded it. Nothing was applied. */
+  QFS_TOO_OLD,
 } QfsStatus;
 
 /* Returns the name of a status, such as "no-quorum", as a static string. */

@@ -100,7 +100,7 @@ static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   /* This tombstone only records the reserved directory number and deletes nothing. It gets a
    * fresh ctime so that garbage collection does not remove it before the tombstones that are
    * about to be written inside the reserved directory. */
-  QfsRecord *tombstone = tombstone_over(txn, entry, entry != NULL ? entry->timestamp : 1);
+  QfsRecord *tombstone = tombstone_over(txn, entry, qfs_name_timestamp(name));
   tombstone->number = number;
   tombstone->digest = qfs_floor_of(entry);
   if (entry != NULL)

@@ -50,6 +50,8 @@ int qfs_status_to_errno(QfsStatus status) {
     return ETXTBSY;
   case QFS_TOO_LATE:
     return ETIME;
+  case QFS_TOO_OLD:
+    return ERANGE;
   }
   return EIO;
 }

@@ -91,10 +91,27 @@ for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 
   dir=$mnt/between$((n += 1))
   "$QUORUMFS" put -q "$dir/d/s/k" x --timestamp 10 && "$QUORUMFS" delete -q "$dir/d/s/k" --timestamp 100
   (cd "$dir" && eval "$between")
-  has "$("$QUORUMFS" put "$dir/d/s/k" y --timestamp 50)" superseded \
-    "a delete still supersedes an older put after: $between"
+  if [[ $between == 'rmdir d/s' ]]; then
+    is "$("$QUORUMFS" put "$dir/d/s/k" y --timestamp 50)" "superseded by 100" \
+      "a delete still supersedes an older put after: $between"
+  else
+    fails_with 1 "may have been deleted since" "an older put is refused after: $between" \
+      "$QUORUMFS" put "$dir/d/s/k" y --timestamp 50
+  fi
+  passes "the key stays deleted after: $between" test ! -e "$dir/d/s/k"
   is "$("$QUORUMFS" put "$dir/d/s/k" z)" applied "a put with the current time is applied after: $between"
 done
+
+# A directory's name becomes a key. The timestamps are ahead of the clock, so that they can delete a directory.
+t=1700000000000000000
+mkdir -p "$mnt/reused/a/b"
+"$QUORUMFS" delete -q "$mnt/reused/a/b/missing/k" --timestamp "${t}5"
+for name in /a/b /a ''; do "$QUORUMFS" delete -q "$mnt/reused$name" --timestamp "${t}1"; done
+fails_with 1 "deleted with the higher timestamp ${t}5" "a key is refused if it would hide a later deletion below it" \
+  "$QUORUMFS" put "$mnt/reused" x --timestamp "${t}2"
+is "$(head -c 5000000 /dev/zero | "$QUORUMFS" put "$mnt/reused" - --timestamp "${t}5")" applied \
+  "a key can take the name of a directory if no deletion below it is later"
+passes "that key has its large value" cmp "$mnt/reused" <(head -c 5000000 /dev/zero)
 
 fails_with 1 "File name too long" "put refuses a name of 256 bytes below a missing directory" \
   "$QUORUMFS" put "$mnt/p/$(printf %0256d 0)" v

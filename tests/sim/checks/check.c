@@ -489,6 +489,7 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   case QFS_PROGRAM_RUNS:
   case QFS_EXPIRED:
   case QFS_TOO_LATE:
+  case QFS_TOO_OLD:
     break;
   }
 }

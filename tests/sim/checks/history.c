@@ -242,6 +242,7 @@ static SimOutcome outcome_of(const QfsRequest *request) {
   case QFS_PROGRAM_RUNS:
   case QFS_EXPIRED:
   case QFS_TOO_LATE:
+  case QFS_TOO_OLD:
     return SIM_REFUSED;
   case QFS_UNKNOWN:
   case QFS_IO:

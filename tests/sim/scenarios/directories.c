@@ -142,7 +142,8 @@ static gboolean takes(Harness *harness, guint64 dir, guint64 timestamp) {
   QfsRequest *request = harness_put_request(key, value);
   request->flags.write |= QFS_WRITE_TIMESTAMP;
   request->write.timestamp = timestamp;
-  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+  const QfsStatus status = harness_wait(harness, request);
+  g_assert_true(status == QFS_OK || status == QFS_TOO_OLD);
   g_autofree char *found = harness_get(harness, key);
   return g_strcmp0(found, value) == 0;
 }
