@@ -10,6 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define PUT_FLAGS                                                                                  \
+  (QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE | QFS_WRITE_SPARE_TOMBSTONES)
+
 /* The fake engine. It records each request and completes it immediately with `status`, or keeps
  * it until release() if `hold` is set. */
 static struct {
@@ -557,8 +560,7 @@ static void test_put(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(write_text(file, "more"), ==, EINVAL);
   qfs_control_close(file);
   g_autofree char *expected =
-      g_strdup_printf("write a b\n%% %d 5",
-                      QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP);
+      g_strdup_printf("write a b\n%% %d 5", PUT_FLAGS | QFS_WRITE_TIMESTAMP);
   assert_lines(fake.log, expected);
   assert_lines(fake.changed, "a b\n%");
   g_assert_cmpuint(g_bytes_get_size(fake.value), ==, 5);
@@ -571,8 +573,7 @@ static void test_put_in_one_write(Fixture *fixture, gconstpointer data) {
   assert_reads(file, "applied 0\n");
   qfs_control_close(file);
   g_assert_cmpmem(g_bytes_get_data(fake.value, NULL), g_bytes_get_size(fake.value), "line\n", 5);
-  g_autofree char *expected =
-      g_strdup_printf("write k %d 0", QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE);
+  g_autofree char *expected = g_strdup_printf("write k %d 0", PUT_FLAGS);
   assert_lines(fake.log, expected);
 }
 
