@@ -49,13 +49,13 @@ mount_is_refused "$good,prefix=/shown" "read and write" "mount refuses a read-on
 is "$(etcd_ctl get --prefix '' --keys-only)" "" "the refused mounts wrote no key to etcd"
 etcd_ctl put /quorumfs-used/config x >/dev/null
 mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "mount refuses a prefix that has unrelated keys"
-etcd_ctl put /quorumfs-new/format "quorumfs 6 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28" >/dev/null
+etcd_ctl put /quorumfs-new/format "quorumfs 7 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28" >/dev/null
 mount_is_refused "$good,prefix=/quorumfs-new" "unsupported format" "mount refuses a store of a newer format"
 
 etcd_endpoints=https://$etcd_host:1+$etcd_endpoints mount_host a prefix=/own || exit 1
 is "$(echo blue >"$work/a/colour" && cat "$work/a/colour")" blue \
   "mount needs permission only for PREFIX/, and tolerates an endpoint that is down"
-is "quorumfs 5 $(host_status a .store_id)" "$(etcd_ctl get /own/format --print-value-only)" \
+is "quorumfs 6 $(host_status a .store_id)" "$(etcd_ctl get /own/format --print-value-only)" \
   "etcd has the format version and the ID of the store"
 within 60 host_shows a '.quota_bytes == 2147483648'
 is $? 0 "the mount reads etcd's quota over TLS"

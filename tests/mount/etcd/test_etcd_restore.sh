@@ -142,7 +142,7 @@ mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" \
   "the store is not converted while it is mounted"
 unmount_host look
 mount_host live "$mount_options" || exit 1
-is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 5 $id" "a writable mount converts the store"
+is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 6 $id" "a writable mount converts the store"
 passes "the converted store has its file" cmp "$work/value" "$work/live/old"
 unmount_host live
 etcd_ctl put "/store$stores/format" "quorumfs 2 $id" >/dev/null && mount_host look "$mount_options,ro" || exit 1
@@ -150,7 +150,7 @@ mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" \
   "no writer joins the hosts of a store of format 2"
 unmount_host look
 mount_host live "$mount_options" || exit 1
-is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 5 $id" \
+is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 6 $id" \
   "a writable mount converts a store of format 2"
 unmount_host live
 
