@@ -25,8 +25,9 @@ typedef struct {
   int holder;      /* If the lock was not acquired, the result of qfs_lock_file_holder. */
 } QfsLockFile;
 
-/* Acquires the lock file at `path`, creating it if necessary. Does not wait for the holder. On
- * failure returns FALSE and sets errno, which is EWOULDBLOCK if another process holds the lock. */
+/* Acquires the lock file at `path`, creating it if necessary. A file with other hard links is
+ * replaced. Does not wait for the holder, except briefly for that of such a file. On failure returns
+ * FALSE and sets errno, which is EWOULDBLOCK if another process holds the lock. */
 gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsAbandoned is_abandoned,
                             gconstpointer data);
 /* Writes this process's PID into the lock file. On failure returns FALSE and sets errno. */

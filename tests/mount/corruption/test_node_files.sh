@@ -47,21 +47,28 @@ survives "a foreign write-ahead log has replaced a node's own"
 # A deduplicator joins the lock files, because all of them hold the last daemon's PID.
 restore closed
 for node in 1 2 3; do ln -f "$store/lock" "$store/node-$node/replica.lock"; done
-mount_store
-advises_a_copy() { "$QUORUMFS" status "$mnt" | grep -q 'cp -a --no-preserve=links'; }
-passes "status says how to separate joined lock files" within 60 advises_a_copy
-unmount_store
-mv "$store" "$work/joined" && cp -a --no-preserve=links "$work/joined" "$store"
-survives "the joined files were separated"
+survives "the lock files are joined"
 
 restore closed
 ln -f "$store/node-3/replica.db" "$store/node-1/replica.db"
+survives "two nodes share a database file"
+
 mount_store || exit 1
-passes "status says how to separate a database file that two nodes share" within 60 advises_a_copy
-passes "the node that owns the file is up" within 60 is_up 3
-read_all value
-is $? 0 "the other nodes serve all files"
+head -c 200000 /dev/urandom >"$mnt/large"
+sync "$mnt"
+kill_daemon
+rm -r "$work/killed" "$work/closed" && cp -a "$store" "$work/killed"
+mount_store || exit 1
 unmount_store
-mv "$store" "$work/linked" && cp -a --no-preserve=links "$work/linked" "$store"
-survives "the shared database was separated"
+cp -a "$store" "$work/closed"
+checksums() { (cd "$1" && find . -type f -exec cksum {} + | sort); }
+for state in closed killed; do
+  before=$(checksums "$work/$state")
+  rm -r "$store" && cp -al "$work/$state" "$store"
+  survives "all files are hard links to those of a $state store"
+  mount_store history=1h || exit 1
+  write_all changed
+  unmount_store
+  is "$(checksums "$work/$state")" "$before" "the $state store is unchanged"
+done
 finish

@@ -48,5 +48,14 @@ passes "a node repairs itself once its disk has the space that status named" wit
 passes "no file is lost" diff -r "$work/expected" "$mnt/files"
 is "$(status_number replicas_quarantined)" 0 "no replica was given up"
 unmount_store
+
+cp -al "$work/disk3/qfs/node" "$work/disk3/backup"
+fallocate -l $(($(df -B1 --output=avail "$work/disk3" | tail -1) - (1 << 20))) "$work/disk3/more"
+mount_store || exit 1
+names_links() { advice=$(status); grep -q "delete the other hard links" <<<"$advice"; }
+passes "status names the hard links of a node that lacks the space to copy its files" within 60 names_links
+rm -r "$work/disk3/backup"
+passes "the node starts once the links are gone" within 60 is_up 3
+unmount_store
 release_disks
 finish

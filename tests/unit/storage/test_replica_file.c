@@ -100,17 +100,18 @@ static void second_writer_is_refused(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "k", "x");
 }
 
-/* The lock of the directory does not cover a database file that has a name in another directory. */
-static void writer_of_linked_database_is_refused(Fixture *fixture, gconstpointer data) {
+/* The lock of the directory does not cover a database file that was moved to another directory. */
+static void writer_of_moved_database_is_refused(Fixture *fixture, gconstpointer data) {
   g_autofree char *other = g_build_filename(fixture->dir, "other", NULL),
                   *database = g_build_filename(fixture->dir, "replica.db", NULL),
-                  *linked = g_build_filename(other, "replica.db", NULL);
+                  *moved = g_build_filename(other, "replica.db", NULL);
   g_autoptr(GError) error = NULL;
 
   g_assert_cmpint(g_mkdir_with_parents(other, 0700), ==, 0);
-  g_assert_cmpint(link(database, linked), ==, 0);
+  g_assert_cmpint(g_rename(database, moved), ==, 0);
   g_assert_null(qfs_sqlite_replica_open(other, 4, TRUE, FALSE, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
+  g_assert_cmpint(g_rename(moved, database), ==, 0);
   put_text(fixture->replica, "k", 1, 1, "x"); /* The first writer is not affected. */
   fixture_close(fixture);
   fixture_open(fixture);
@@ -747,8 +748,7 @@ int main(int argc, char **argv) {
   ADD("/storage/replica/orphaned-log-is-ignored", orphaned_log_is_ignored);
   ADD("/storage/replica/overlong-path-gets-a-clear-error", overlong_path_gets_a_clear_error);
   ADD("/storage/replica/second-writer-is-refused", second_writer_is_refused);
-  ADD("/storage/replica/writer-of-linked-database-is-refused",
-      writer_of_linked_database_is_refused);
+  ADD("/storage/replica/writer-of-moved-database-is-refused", writer_of_moved_database_is_refused);
   ADD("/storage/replica/newer-and-foreign-files-are-refused", foreign_files_are_refused);
   ADD("/storage/replica/garbage-is-refused", garbage_is_refused);
   ADD("/storage/replica/corrupt-record-is-detected", corrupt_record_is_detected);
