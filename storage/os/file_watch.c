@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #define CANNOT_EXAMINE "cannot examine the database file"
+#define LOG_DELETED "another program deleted the write-ahead log"
 
 typedef struct {
   guint64 device, inode;
@@ -152,6 +153,11 @@ gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes
   return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_size < bytes;
 }
 
+static gboolean is_log_deleted(const QfsFileWatch *watch) {
+  struct stat st;
+  return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_nlink == 0;
+}
+
 const char *qfs_file_watch_check(QfsFileWatch *watch) {
   if (!watch->is_there)
     return NULL;
@@ -160,8 +166,10 @@ const char *qfs_file_watch_check(QfsFileWatch *watch) {
   __atomic_store_n(&watch->path_us, coarse_us(), __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   Stamp now;
-  if (take_stamp(watch->path, &now))
-    return compare(watch, turn, &now);
+  if (take_stamp(watch->path, &now)) {
+    const char *problem = compare(watch, turn, &now);
+    return problem == NULL && is_log_deleted(watch) ? LOG_DELETED : problem;
+  }
   if (errno == ENOENT)
     return "the database file was deleted";
   g_autofree char *problem = g_strconcat(CANNOT_EXAMINE ": ", g_strerror(errno), NULL);
@@ -190,7 +198,8 @@ gboolean qfs_file_watch_is_damage(const QfsFileWatch *watch, const char *problem
   /* A disk that has failed and was unmounted leaves neither a path nor a usable descriptor. */
   if (g_str_has_prefix(problem, CANNOT_EXAMINE) || (watch->fd >= 0 && fstat(watch->fd, &st) != 0))
     return FALSE;
-  return !qfs_file_watch_is_moved(watch, NULL);
+  /* A deleted WAL is still open, so closing the replica saves its content in the database. */
+  return !g_str_equal(problem, LOG_DELETED) && !qfs_file_watch_is_moved(watch, NULL);
 }
 
 static const char *quick_check(QfsFileWatch *watch, gboolean at_index) {

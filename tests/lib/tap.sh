@@ -436,7 +436,8 @@ reseal() { "${QUORUMFS%/*}/tests/lib/reseal" "$store/node-$1/replica.db"; }
 edit_replica() {
   sqlite3 -cmd '.timeout 60000' -cmd '.output /dev/null' -cmd 'pragma wal_autocheckpoint = 0' -cmd '.output' \
     "$store/node-$1/replica.db" "$2" || return
-  [ -e "$store/node-$1/replica.db-wal" ] || reseal "$1"
+  # sqlite3 has saved and removed the WAL of a stopped node, which after a crash would wait for that file.
+  [ -e "$store/node-$1/replica.db-wal" ] || { reseal "$1" && touch "$store/node-$1/replica.db-wal"; }
 }
 
 # stored timestamp|mtime_ns|atime_ns NAME: prints the field as it is stored, bypassing the daemon's memory. Over etcd

@@ -12,6 +12,7 @@
  *   bytes 0 to 7     the salt of the WAL, as in its header
  *   bytes 8 to 11    the number of synced frames, big-endian; the last of them ends a transaction
  *   bytes 12 to 19   XXH3 of bytes 0 to 11, big-endian
+ *   byte 20          1, which says that the writer never deletes its WAL; earlier writers omit it
  *
  * The file itself is synced only when it is reset. If it is missing, outdated or corrupt, fewer
  * frames or none count as synced.
@@ -52,6 +53,9 @@ QfsWalPosition qfs_wal_sync_load(const char *path, sqlite3_file *wal);
  * point. A read error does not count, because SQLite reports it. No writer may have the database
  * open. */
 gboolean qfs_wal_has_lost_frames(const char *path);
+
+/* Returns TRUE if the WAL of the database at `path` is missing although it had synced frames. */
+gboolean qfs_wal_is_missing(const char *path);
 
 /* Writes the frames after the sync point again. A failed sync may have left them only in the kernel's
  * cache, marked as clean, so that no later sync would store them. Errors are ignored, because a full

@@ -33,7 +33,10 @@ cause_corrupt_redo_log() {
 }
 undo_corrupt_redo_log() { cp "$2"/replica.db-{redo,mirror} "$1"; }
 
-cause_lost_metadata() { sqlite3 "$1/replica.db" "delete from meta" && rm -f "$1/replica.db-meta"; }
+# sqlite3 removes the WAL, for which the node would wait before it finds the damage.
+cause_lost_metadata() {
+  sqlite3 "$1/replica.db" "delete from meta" && rm -f "$1/replica.db-meta" && touch "$1/replica.db-wal"
+}
 undo_lost_metadata() { cp "$2"/replica.db{,-wal,-meta} "$1"; }
 
 cause_symbolic_link() { mv "$1/replica.db" "$work/${1##*/}.db" && ln -s "$work/${1##*/}.db" "$1/replica.db"; }
@@ -104,6 +107,47 @@ for damage in "${damages[@]}"; do
   passes "$what: so is the file that was only in the logs" test -e "$mnt/$last"
   unmount_store
 done
+
+lacks_wals() {
+  "$QUORUMFS" status --json "$mnt" >"$work/status"
+  [ "$(remedies | grep -c 'replica.db-wal back')" = 5 ]
+}
+for suffixes in wal "wal shm redo mirror"; do
+  restore crashed
+  for suffix in $suffixes; do rm "$store"/node-*/"replica.db-$suffix"; done
+  mount_store || exit 1
+  passes "without $suffixes: the nodes wait, and status asks for their WALs" within 60 lacks_wals
+  is "$(remedies | grep -c 'nodes .* replace')" 0 "without $suffixes: status does not offer to replace them"
+  unmount_store
+  for node in 1 2 3 4 5; do cp -n "$work/crashed/node-$node"/* "$store/node-$node"; done
+  mount_store || exit 1
+  passes "without $suffixes: all files are served once the logs are back" has_all_files
+  passes "without $suffixes: so is the last one" test -e "$mnt/$last"
+  unmount_store
+done
+
+restore crashed
+for node in 1 2 3 4 5; do sqlite3 "$store/node-$node/replica.db" 'select count(*) from record' >/dev/null; done
+mount_store || exit 1
+passes "the nodes wait after sqlite3 has saved and removed their WALs" within 60 lacks_wals
+touch "$store"/node-{1..5}/replica.db-wal
+passes "they start with empty WALs" within 60 are_up 1 2 3 4 5
+passes "they have the last file" test -e "$mnt/$last"
+unmount_store
+
+restore crashed
+rm "$store/node-2/replica.db-wal"
+mount_store || exit 1
+passes "a node that the store can spare starts without its WAL" within 60 are_up 1 2 3 4 5
+passes "no file is lost with that WAL" has_all_files
+echo synced >"$mnt/late" && sync "$mnt/late" && wait_for_tables
+rm "$store"/node-*/replica.db-wal
+have_wals() { "$QUORUMFS" scrub "$mnt"; ls "$store"/node-{1..5}/replica.db-wal && are_up 1 2 3 4 5; }
+passes "running nodes replace their deleted WALs" within 60 have_wals
+kill_daemon
+mount_store || exit 1
+is "$(cat "$mnt/late")" synced "they have saved the content of those WALs"
+unmount_store
 
 # A salvage creates and removes replica.new, which changes the time of the node's directory.
 restore crashed
