@@ -28,6 +28,36 @@ mount_store || exit 1
 passes "a copy over the copy of a crashed store has the newer files" read_all new
 unmount_store
 
+# This acts like an rsync for which all changes have happened within one second.
+copy_by_length() {
+  mkdir -p "$work/mirror" && rsync -a --delete --size-only "$store/" "$work/mirror"
+}
+mirror_serves() { # VALUE
+  store=$work/mirror mount_store || exit 1
+  read_all "$1" && cmp "$work/large" "$mnt/large" && "$QUORUMFS" scrub "$mnt"
+  is $? 0 "a second copy that compares only lengths is intact, and has the $1 values"
+  unmount_store
+}
+change_all() { # VALUE
+  write_all "$1"
+  head -c 256K /dev/urandom | tee "$work/large" >"$mnt/large"
+}
+mount_store || exit 1
+for value in 1st 2nd 3rd; do change_all $value && "$QUORUMFS" scrub -q "$mnt"; done
+copy_by_length 2>/dev/null # Files may vanish meanwhile.
+change_all 4th
+unmount_store
+copy_by_length
+cp -a "$work/mirror" "$work/unmounted-mirror"
+mirror_serves 4th
+rm -r "$work/mirror" && mv "$work/unmounted-mirror" "$work/mirror"
+mount_store || exit 1
+change_all 5th
+unmount_store
+copy_by_length
+mirror_serves 5th
+is "$(touch "$work/now" && find "$store" -newer "$work/now")" "" "no file of the store has a time in the future"
+
 # The unmounted store's WALs keep their blocks, but their frames must not be applied to the restored databases.
 restore old
 mount_store || exit 1
