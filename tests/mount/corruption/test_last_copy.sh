@@ -172,8 +172,9 @@ cause corrupt_redo_log 1 2 3
 mount_store || exit 1
 passes "a majority of unusable nodes fails" within 60 are_kept 1 2 3
 is "$(set_aside)" "" "their replicas stay in place"
-passes "the remedy replaces them" follow_remedy "permanently lost"
-passes "all nodes are up after the remedy" within 60 are_up 1 2 3 4 5
+is "$(remedies | grep -o 'quorumfs-extract\|replace --force')" quorumfs-extract "the remedy rescues their files"
+passes "the operator replaces them" "$QUORUMFS" nodes "$mnt" 1 2 3 replace --force
+passes "all nodes are up after that" within 60 are_up 1 2 3 4 5
 is "$(set_aside)" "1 2 3" "the replaced replicas are set aside"
 passes "the files of the other nodes are served" has_all_files
 passes "the store accepts writes" write_all later

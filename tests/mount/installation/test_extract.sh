@@ -4,6 +4,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
 extract=$top/fs/dist/quorumfs-extract
+modules=$top/fs/dist/quorumfs_extract
 out=$work/extracted
 
 # tree.py DIRECTORY prints the attributes of every file, and a hash of each of its blocks that is not all zeros.
@@ -60,6 +61,14 @@ matches() { # NAME
   rm -rf "$out"
   export extract
   passes "$1" extracts_same "$out"
+}
+# rescues NAME: like `matches`, for a store that was copied while it was in use.
+rescues() {
+  local output
+  rm -rf "$out"
+  output=$("$extract" "$store" "$out" 2>&1)
+  is "$? $(wc -l <<<"$output") ${output##*, or } $(tree "$out" | diff "$work/expected" -)" \
+    "1 1 missing without a trace " "$1"
 }
 # refuses PART NAME: checks that the script exits with status 2, explains why, and creates nothing.
 refuses() {
@@ -159,7 +168,10 @@ fill
 is $? 0 "the store is filled"
 for i in 1 2 3 4 5 6; do "$QUORUMFS" put -q "$mnt/stamped-$i" low --timestamp 5; done
 refuses "the store is mounted" "a mounted store is refused"
+tree "$mnt" >/dev/null && sync "$mnt" && within 60 is_durable
+kill -STOP "$daemon" && cp -a "$store" "$work/live" && kill -CONT "$daemon"
 close_store
+store=$work/live rescues "every kind of file is rescued from the copy of a mounted store"
 full=$store
 before=$(fingerprint)
 matches "every kind of file is extracted"
@@ -193,6 +205,7 @@ done
 
 if needs_root "set-ID bits go only with their owner"; then
   chmod 755 "$work" && mkdir "$work/keeper" && cp "$extract" "$work/keeper/extract" || exit 1
+  cp -r "$modules" "$work/keeper" || exit 1
   store=$work/keeper/store
   mount_store && install -m 6755 -o 4321 -g 4321 /dev/null "$mnt/own" || exit 1
   install -m 6755 -o 4322 -g 4321 /dev/null "$mnt/user" && install -m 6755 -o 4321 -g 4322 /dev/null "$mnt/group"
@@ -308,6 +321,7 @@ done
 # A test switch of SQLite moves the page that it never writes from 1 GiB to 1 MiB.
 store=$work/large
 sed 's/(1 << 30)/(1 << 20)/' "$extract" >"$work/extract-1m" && chmod +x "$work/extract-1m"
+cp -r "$modules" "$work"
 shim=$work/lockbyte.so # LD_PRELOAD cannot hold a path with spaces.
 ln -s "${QUORUMFS%/*}/tests/lib/lockbyte.so" "$shim"
 LD_PRELOAD=$shim mount_store nodes=1,replicas=1 || exit 1
@@ -335,7 +349,16 @@ for archive in "$top"/tests/mount/installation/stores/schema-*.tar.gz; do
   store=$work/$sample/closed
   matches "$sample: the closed sample is extracted"
   store=$work/$sample/killed
-  refuses "the store was not unmounted cleanly" "$sample: the killed sample is refused"
+  case $sample in
+  schema-1[5-8]) refuses "the store was not unmounted cleanly" "$sample: the killed sample is refused" ;;
+  *)
+    use_copy "$store"
+    mount_store || exit 1
+    close_store
+    store=$work/$sample/killed
+    rescues "$sample: a copy of a killed store has the files that a mount recovers"
+    ;;
+  esac
 done
 
 # Schema 15 has no page checksums, so the rows can be edited. This gives a file a name that leads out of the
@@ -345,11 +368,11 @@ cp "$extract" "$work/extract.py"
 PYTHONPATH=$work /usr/bin/python3 - "$store"/node-*/replica.db <<'END'
 import extract, sqlite3, sys
 hashed = []
-extract.xxh3 = lambda data, xxh3=extract.xxh3: hashed.append(data) or xxh3(data)
+extract.rows.xxh3 = lambda data, xxh3=extract.xxh3: hashed.append(data) or xxh3(data)
 sources = [extract.Replica(path.rpartition("/")[0].encode()).db for path in sys.argv[1:]]
 row = next(row for db in sources for row in db.execute("select * from record where dir = '' and name = 'small'"))
 columns = dict(vars(row), dir="", name="../escaped")
-extract.decode_record(b"small", row)
+extract.rows.decode_record(b"small", row)
 fields = b"../escaped" + hashed[1][8 + len("small"):]
 checksum = extract.xxh3(fields + row.data)
 for name, value in ("checksum", checksum), ("head_checksum", extract.xxh3(extract.u64(checksum) + fields)):

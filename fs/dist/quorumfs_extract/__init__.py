@@ -1,0 +1,1 @@
+"""The modules of quorumfs-extract. They are private to that script."""
