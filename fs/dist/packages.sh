@@ -57,6 +57,7 @@ full         lmdb-utils           has_command mdb_stat
 full,bench   make                 has_command make
 full         patch                has_command patch
 full         prometheus           has_command promtool
+full         python3-lmdb         has_python_module lmdb
 full         python3-pytest       has_command pytest-3
 full         python3-xxhash       has_python_module xxhash
 full         python3-zstandard    has_python_module zstandard

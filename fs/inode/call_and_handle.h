@@ -192,6 +192,8 @@ struct QfsHandle {
   /* Number of the file that is announced to other hosts as a running program for this handle, or
    * 0 (fs/multihost/programs.h). */
   guint64 program;
+  /* Its process has too many mappings to check them at each fault (fs/multihost/mappings.h). */
+  gboolean is_presumed_unmapped;
   gint64 opened_us; /* Monotonic time of the open; constant. */
 
   QfsOverwriteHold hold;

@@ -2,6 +2,7 @@
 #include "fs/inode/refused_pages.h"
 #include "fs/inode/inode_private.h"
 #include "fs/inode/page_cache.h"
+#include "fs/inode/stale_pages.h"
 #include "fs/util/thread.h"
 
 /* A page, or the part of one that later writes have left. */
@@ -178,6 +179,8 @@ void qfs_refused_pages_add_locked(const QfsIoCall *write, gint64 uncertain_ns) {
     insert(inode->refused_pages, (Piece){write->offset + at, write->offset + at + size,
                                          qfs_digest(bytes + at, size), QFS_PAGE_REFUSED});
   }
+  if (qfs_stale_pages_would_undo_locked(write))
+    change_state(inode, QFS_PAGE_REFUSED, QFS_PAGE_SUPERSEDED);
   qfs_refused_pages_check_locks_locked(write->call.fs, inode);
   qfs_incomplete_note_locked(write->call.fs, inode);
 }

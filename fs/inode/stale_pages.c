@@ -21,6 +21,7 @@ struct QfsPageWrite {
   GList link;
   WriteState state;
   Extent bytes;
+  guint64 foreign; /* The timestamp of another host's change, whose bytes are unknown, or 0. */
   GBytes *data;    /* Those of a stored direct change. NULL stands for zeros. */
   GArray *refills; /* The Extent of each fill since the change was stored, or NULL. */
 };
@@ -92,9 +93,32 @@ static void apply(const QfsPageWrite *write, QfsIoCall *writeback) {
 void qfs_stale_pages_correct_locked(QfsIoCall *writeback) {
   for (const GList *l = writeback->call.inode->direct_changes.head; l != NULL; l = l->next) {
     const QfsPageWrite *write = l->data;
-    if (overlaps(&write->bytes, writeback->offset, writeback->size))
+    if (write->foreign == 0 && overlaps(&write->bytes, writeback->offset, writeback->size))
       apply(write, writeback);
   }
+}
+
+gboolean qfs_stale_pages_would_undo_locked(const QfsIoCall *writeback) {
+  const guint64 end = writeback->offset + writeback->size;
+  for (const GList *l = writeback->call.inode->direct_changes.head; l != NULL; l = l->next) {
+    const QfsPageWrite *write = l->data;
+    for (guint64 at = writeback->offset; write->foreign != 0 && at < end; at += QFS_PAGE_BYTES_MIN)
+      if (overlaps(&write->bytes, at, MIN(QFS_PAGE_BYTES_MIN, end - at)) && !is_refilled(write, at))
+        return TRUE;
+  }
+  return FALSE;
+}
+
+QfsPageWrite *qfs_stale_pages_foreign_locked(QfsInode *inode, guint64 start, guint64 end,
+                                             guint64 timestamp) {
+  QfsPageWrite *write = g_slice_new(QfsPageWrite);
+  *write = (QfsPageWrite){.queue = &inode->direct_changes,
+                          .link.data = write,
+                          .state = WRITE_STORED,
+                          .bytes = {start, end - start},
+                          .foreign = MAX(timestamp, 1)};
+  g_queue_push_tail_link(write->queue, &write->link);
+  return write;
 }
 
 QfsPageWrite *qfs_stale_pages_begin_locked(QfsInode *inode, const QfsRequest *request,
@@ -120,12 +144,11 @@ void qfs_stale_pages_end_locked(QfsPageWrite *write) {
     write_free(write);
 }
 
-void qfs_stale_pages_dropped_locked(const QfsCall *call, QfsPageWrite *write,
+void qfs_stale_pages_dropped_locked(const QfsFs *fs, QfsInode *inode, QfsPageWrite *write,
                                     gboolean may_be_mapped) {
-  if (may_be_mapped && write->refills == NULL &&
-      call->fs->protocol_minor < PROTOCOL_OF_LINUX_6_16) {
+  if (may_be_mapped && write->refills == NULL && fs->protocol_minor < PROTOCOL_OF_LINUX_6_16) {
     write->state = WRITE_DROPPED;
-    forget_dropped(call->inode, (Extent){0, QFS_VALUE_MAX}, DROPPED_MAX);
+    forget_dropped(inode, (Extent){0, QFS_VALUE_MAX}, DROPPED_MAX);
   } else {
     write_free(write);
   }
@@ -135,7 +158,8 @@ void qfs_stale_pages_note_fill_locked(QfsInode *inode, guint64 offset, guint64 s
   forget_dropped(inode, (Extent){offset, size}, 0);
   for (const GList *l = inode->direct_changes.head; l != NULL; l = l->next) {
     QfsPageWrite *write = l->data;
-    if (write->state != WRITE_STORED || !overlaps(&write->bytes, offset, size))
+    if (write->state != WRITE_STORED || !overlaps(&write->bytes, offset, size) ||
+        (inode->record != NULL && inode->record->timestamp < write->foreign))
       continue;
     if (write->refills == NULL)
       write->refills = g_array_new(FALSE, FALSE, sizeof(Extent));

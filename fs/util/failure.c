@@ -27,6 +27,8 @@ const char *qfs_failure_explain_multihost(int error, gboolean bucket_fails) {
            "s3=URL)";
   case EOVERFLOW:
     return "the key already has the highest possible timestamp";
+  case ETXTBSY:
+    return "another host runs the file or has mapped it for writing, as SQLite does in WAL mode";
   default:
     return NULL;
   }
@@ -118,7 +120,7 @@ char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
   const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
   if (!qfs_engine_is_multihost(engine) || meaning == NULL || is_other_limit)
     return g_strdup(qfs_status_name(status));
-  if (status == QFS_TOO_BIG || status == QFS_OVERFLOW)
+  if (status == QFS_TOO_BIG || status == QFS_OVERFLOW || status == QFS_PROGRAM_RUNS)
     return g_strdup(meaning);
   QfsEngineStatus *now = qfs_engine_status(engine);
   const char *last = now->multihost->last_fault;

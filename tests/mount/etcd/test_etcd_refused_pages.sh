@@ -34,6 +34,8 @@ for name in saved missing changed changed_later; do
   old_file "$a/$name" 2
   start_mapper $name "$a/$name" 2
 done
+# Another host can change a mapped file only if its program locks it whole.
+for name in changed changed_later; do tell $name lock >/dev/null; done
 is "$(page_of "$b/missing" 0)" ooo "another host has read the old page"
 fill_etcd
 for name in saved missing changed changed_later; do
