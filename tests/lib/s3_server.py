@@ -49,7 +49,13 @@ def parse_arguments():
         type=pathlib.Path,
         help='while this file holds "COUNT STATUS CODE [KIND]", the next COUNT uploads fail with that error; '
         'the KIND "data" spares empty uploads, and "downloads" selects downloads instead; '
-        "with the STATUS 200, they succeed after CODE seconds",
+        "with the STATUS 200, they succeed after CODE seconds; "
+        "a + in CODE begins the message and stands for a space",
+    )
+    parser.add_argument(
+        "--drop",
+        type=pathlib.Path,
+        help="when the content of this file changes, the open connections answer no more requests",
     )
     return parser.parse_args()
 
@@ -75,7 +81,8 @@ def is_signed(method, path, query, headers):
 
 
 def error(status, code):
-    return int(status), f"<Error><Code>{code}</Code></Error>".encode()
+    code, _, message = code.replace("+", " ").partition(" ")
+    return int(status), f"<Error><Code>{code}</Code><Message>{message}</Message></Error>".encode()
 
 
 def take_fault(*kinds):
@@ -136,6 +143,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
 
+    def setup(self):
+        super().setup()
+        self.era = options.drop and options.drop.read_text()
+
     def answer(self, body):
         url = urllib.parse.urlsplit(self.path)
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
@@ -158,6 +169,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return take_fault("uploads", "data" if body else None) or put_object(bucket / key, body)
 
     def serve(self):
+        if options.drop and options.drop.read_text() != self.era:
+            self.rfile.read()  # Returns when the client gives up.
+            self.close_connection = True
+            return
         status, body = self.answer(self.rfile.read(int(self.headers.get("Content-Length", 0))))
         with lock:
             print(self.command, self.path, status, flush=True)

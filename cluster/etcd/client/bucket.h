@@ -4,6 +4,11 @@
  * request does not time out as long as other requests to the object store succeed. Each request
  * reports its outcome to its `done` callback.
  *
+ * A request that makes no progress for a third of the timeout is sent once more on a new
+ * connection, because a firewall may have dropped the old one silently. The first attempt goes on,
+ * in case the server is merely slow, and the earlier answer counts. The other attempt may still
+ * take effect later, like any attempt whose connection has failed.
+ *
  * Threading: one thread makes all calls, and its main loop runs the callbacks. No function
  * blocks on the network.
  */
@@ -23,7 +28,8 @@ void bucket_free(Bucket *bucket);
 /* Makes all later object names relative to `subfolder`. Initially they are relative to the
  * folder in the s3= option. */
 void bucket_enter(Bucket *bucket, const char *subfolder);
-/* Resends the failed requests whose retry delay has passed. Call it periodically. */
+/* Resends the stalled requests, and the failed ones whose retry delay has passed. Call it
+ * periodically. */
 void bucket_tick(Bucket *bucket);
 /* Returns TRUE if an upload is in progress and the object store is not known to be failing. */
 gboolean bucket_is_uploading(const Bucket *bucket);

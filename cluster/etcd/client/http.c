@@ -2,6 +2,8 @@
 #include "cluster/etcd/client/http.h"
 
 #include <glib-unix.h>
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 
 #define BODY_MAX (64 << 20)
 #define SLOWEST_BYTES_PER_S 1024L
@@ -21,6 +23,9 @@ struct HttpTransfer {
   char fault[CURL_ERROR_SIZE];
   HttpDone done;
   gpointer user_data;
+  curl_socket_t socket; /* The socket that libcurl last asked to poll, or CURL_SOCKET_BAD. */
+  curl_off_t moved;     /* The bytes received and delivered, as of the last http_idle_us. */
+  gint64 moved_us;      /* When `moved` last changed. */
 };
 
 void http_cancel(HttpTransfer *transfer) {
@@ -32,12 +37,16 @@ void http_cancel(HttpTransfer *transfer) {
   g_free(transfer);
 }
 
-static void finish(CURL *easy, CURLcode code) {
-  char *private;
+static HttpTransfer *transfer_of(CURL *easy) {
+  char *private = NULL;
   curl_easy_getinfo(easy, CURLINFO_PRIVATE, &private);
-  HttpTransfer *transfer = (HttpTransfer *)private;
+  return (HttpTransfer *)private;
+}
+
+static void finish(CURL *easy, CURLcode code) {
+  HttpTransfer *transfer = transfer_of(easy);
   g_autoptr(GBytes) body = g_string_free_to_bytes(g_steal_pointer(&transfer->body));
-  HttpResult result = {.code = code, .body = body};
+  HttpResult result = {.transfer = transfer, .code = code, .body = body};
   if (code == CURLE_OK)
     curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &result.status);
   else
@@ -73,6 +82,9 @@ static void source_free(gpointer source) {
 static int watch_socket(CURL *easy, curl_socket_t fd, int what, void *data, void *unused) {
   Http *http = data;
   g_hash_table_remove(http->sockets, GINT_TO_POINTER(fd));
+  HttpTransfer *transfer = transfer_of(easy); /* NULL for a handle of libcurl's own. */
+  if (transfer != NULL)
+    transfer->socket = what == CURL_POLL_REMOVE ? CURL_SOCKET_BAD : fd;
   if (what == CURL_POLL_REMOVE)
     return 0;
   GSource *source = g_unix_fd_source_new(fd, (what & CURL_POLL_IN ? G_IO_IN : 0) |
@@ -132,6 +144,8 @@ CURL *http_prepare(const char *url, const char *cacert) {
   if (cacert != NULL) {
     curl_easy_setopt(easy, CURLOPT_CAINFO, cacert);
     curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
+    /* The file may be renewed, but libcurl would keep its content for a day. */
+    curl_easy_setopt(easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);
   }
   return easy;
 }
@@ -139,7 +153,14 @@ CURL *http_prepare(const char *url, const char *cacert) {
 HttpTransfer *http_start(Http *http, CURL *easy, struct curl_slist *headers, HttpDone done,
                          gpointer user_data) {
   HttpTransfer *transfer = g_new(HttpTransfer, 1);
-  *transfer = (HttpTransfer){http, easy, headers, g_string_new(NULL), "", done, user_data};
+  *transfer = (HttpTransfer){.http = http,
+                             .easy = easy,
+                             .headers = headers,
+                             .body = g_string_new(NULL),
+                             .done = done,
+                             .user_data = user_data,
+                             .socket = CURL_SOCKET_BAD,
+                             .moved_us = g_get_monotonic_time()};
   curl_easy_setopt(easy, CURLOPT_PRIVATE, transfer);
   curl_easy_setopt(easy, CURLOPT_HTTPHEADER, headers);
   curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, transfer->fault);
@@ -150,4 +171,21 @@ HttpTransfer *http_start(Http *http, CURL *easy, struct curl_slist *headers, Htt
   curl_easy_setopt(easy, CURLOPT_LOW_SPEED_TIME, (http->timeout_ms + 999) / 1000);
   curl_multi_add_handle(http->multi, easy);
   return transfer;
+}
+
+gint64 http_idle_us(HttpTransfer *transfer) {
+  curl_off_t received = 0, sent = 0;
+  curl_easy_getinfo(transfer->easy, CURLINFO_SIZE_DOWNLOAD_T, &received);
+  curl_easy_getinfo(transfer->easy, CURLINFO_SIZE_UPLOAD_T, &sent);
+  /* The kernel may accept a whole upload at once and then take seconds to deliver it. */
+  int undelivered = 0;
+  if (transfer->socket != CURL_SOCKET_BAD && ioctl(transfer->socket, SIOCOUTQ, &undelivered) != 0)
+    undelivered = 0;
+  const curl_off_t moved = received + sent - undelivered;
+  const gint64 now_us = g_get_monotonic_time();
+  if (moved != transfer->moved) {
+    transfer->moved = moved;
+    transfer->moved_us = now_us;
+  }
+  return now_us - transfer->moved_us;
 }

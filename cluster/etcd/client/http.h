@@ -12,6 +12,7 @@ typedef struct Http Http;
 typedef struct HttpTransfer HttpTransfer;
 
 typedef struct {
+  const HttpTransfer *transfer; /* The transfer that has ended. */
   CURLcode code;
   const char *fault; /* A one-line error message, unless the code is CURLE_OK. */
   long status;       /* The HTTP status code, or 0 if the transfer failed. */
@@ -27,11 +28,14 @@ Http *http_new(guint timeout_ms);
 /* Frees the HTTP client. All transfers must have ended or been cancelled. */
 void http_free(Http *http);
 
-/* Returns a libcurl handle for http_start. It trusts only the CA file `cacert`, or the system's
- * CAs if `cacert` is NULL. */
+/* Returns a libcurl handle for http_start. It trusts only the CA file `cacert`, which is read for
+ * each new connection, or the system's CAs if `cacert` is NULL. */
 CURL *http_prepare(const char *url, const char *cacert);
 /* Starts a transfer, and takes ownership of `easy` and `headers` (may be NULL). */
 HttpTransfer *http_start(Http *http, CURL *easy, struct curl_slist *headers, HttpDone done,
                          gpointer user_data);
+/* Returns for how long the transfer has neither received nor delivered data. Progress is noticed
+ * only by this function, so call it periodically. */
+gint64 http_idle_us(HttpTransfer *transfer);
 /* Cancels and frees a transfer that has not ended. Its callback is not called. */
 void http_cancel(HttpTransfer *transfer);

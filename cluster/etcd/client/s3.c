@@ -119,12 +119,13 @@ static void add_body(CURL *easy, struct curl_slist **headers, GBytes *body) {
   curl_easy_setopt(easy, CURLOPT_EXPECT_100_TIMEOUT_MS, 1L);
 }
 
-HttpTransfer *s3_send(const S3Account *account, Http *http, const S3Request *request, HttpDone done,
-                      gpointer user_data) {
+HttpTransfer *s3_send(const S3Account *account, Http *http, const S3Request *request,
+                      gboolean reconnects, HttpDone done, gpointer user_data) {
   static const char *const methods[] = {
       [S3_PUT] = "PUT", [S3_GET] = "GET", [S3_DELETE] = "DELETE", [S3_LIST] = "GET"};
   g_autofree char *url = url_of(account, request);
   CURL *easy = http_prepare(url, account->cacert);
+  curl_easy_setopt(easy, CURLOPT_FRESH_CONNECT, (long)reconnects);
   curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, methods[request->verb]);
   curl_easy_setopt(easy, CURLOPT_AWS_SIGV4, account->signing);
   curl_easy_setopt(easy, CURLOPT_USERNAME, account->key_id);
@@ -163,6 +164,8 @@ static void on_text(GMarkupParseContext *context, const char *text, gsize length
     document->next_marker = g_steal_pointer(&value);
   else if (is_in(context, "Error", "Code") && document->code == NULL)
     document->code = g_strescape(value, NULL);
+  else if (is_in(context, "Error", "Message"))
+    document->is_over_quota = strstr(value, "quota is reached") != NULL;
 }
 
 static void on_end(GMarkupParseContext *context, const char *name, gpointer data, GError **error) {

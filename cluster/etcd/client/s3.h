@@ -30,14 +30,16 @@ typedef struct {
   gsize offset, length; /* The byte range that a GET reads. */
 } S3Request;
 
-/* Signs a request and starts its HTTP transfer. */
-HttpTransfer *s3_send(const S3Account *account, Http *http, const S3Request *request, HttpDone done,
-                      gpointer user_data);
+/* Signs a request and starts its HTTP transfer. With `reconnects`, it uses no idle connection. */
+HttpTransfer *s3_send(const S3Account *account, Http *http, const S3Request *request,
+                      gboolean reconnects, HttpDone done, gpointer user_data);
 
 /* The parsed content of an XML response from S3. */
 typedef struct {
   char *code; /* The S3 error code, such as "NoSuchKey", or an empty string. */
   gboolean is_listing, is_truncated;
+  /* The error's message says that the bucket is full. Garage's code for that is "AccessDenied". */
+  gboolean is_over_quota;
   GPtrArray *keys;
   char *next_marker; /* The key after which the next page of a listing starts. May be NULL. */
 } S3Document;

@@ -27,6 +27,17 @@ sed -i 's/.*/\xef\xbb\xbf & \r/' "$work/s3.key" # The mounts below ignore a byte
 mount_is_refused "$etcd,$signed,s3=$server/absent" "does not exist" "mount fails if the bucket does not exist"
 echo 1 403 AccessDenied >"$work/fault"
 mount_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
+while read -r status code advice; do
+  echo "1 $status $code" >"$work/fault"
+  mount_is_refused "$etcd,$signed" "$advice" "mount explains the error $code"
+done <<EOF
+301 PermanentRedirect check the host in s3=
+307 TemporaryRedirect check the host in s3=
+400 IllegalLocationConstraintException another region
+400 ExpiredToken have expired
+403 InvalidObjectState archived
+404 NoSuchKey HOST/BUCKET
+EOF
 is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused mounts wrote nothing to etcd or the bucket"
 : >"$etcd_dir/s3.log"
 
@@ -65,6 +76,8 @@ passes "large files can be written again once the objects are back" within 60 cp
 
 echo 1000 403 QuotaExceeded >"$work/fault"
 has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "a full bucket gives ENOSPC"
+echo 1000 403 AccessDenied+Forbidden:+Bucket+size+quota+is+reached >"$work/fault"
+has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "so does a full bucket of Garage"
 is "$({ shown_by_host a && shown_by_host b; } | grep -c 'secret[-/]')" 0 "no output reveals the S3 secret or token"
 
 kill_host a
