@@ -158,6 +158,7 @@ typedef struct {
   gint64 emptied_ns;
   /* TRUE if root opened the file, so that truncation preserves the set-id bits. */
   gboolean keeps_setid;
+  gboolean has_replaced; /* The handle's first WRITE has replaced the value from its start. */
   gboolean is_postponed; /* An outage has kept it from being stored. */
   /* Sequence number in fs->open_files->closed_handles if the handle's RELEASE has blocked the inode
    * until the deferred truncation is stored, and otherwise 0. */
@@ -206,6 +207,8 @@ struct QfsHandle {
 
   /* The version that a direct reader keeps (value.h), or NULL. Its chunks are pinned. */
   QfsRecord *version;
+  /* The versions whose sizes were reported before the first read (value.h), or NULL. */
+  GSList *sized;
   QfsReaderState reader;
   guint64 next_offset; /* Offset at which a sequential read continues. */
   gint64 ended_us;     /* Monotonic time at which `reader` last became QFS_READER_AT_END. */

@@ -10,6 +10,9 @@
  * Invariants
  *   - A direct reader takes the current value at its first read(2), at offset 0, and whenever it
  *     does not continue where its last read ended.
+ *   - Another host's overwrite cannot wait for a reader's hold. A first read(2) within the hold that
+ *     asks for exactly a size which was reported since the open therefore gets the value that had this
+ *     size, if a longer one has replaced it. The program would cut that one short.
  *   - Otherwise it keeps its value, without a time limit, and sees the changes that are made to it.
  *   - Libraries often read once more after the end. A reader that has been told of the end of a
  *     replaced value therefore moves on only after overwrite_wait, or if the current value has been
@@ -43,5 +46,11 @@ static inline gboolean qfs_handle_is_direct_reader(const QfsHandle *handle) {
 /* Returns TRUE if a read(2) at `offset` must use handle->version, or FALSE if it must use the
  * inode's newest version. */
 gboolean qfs_reader_keeps_version_locked(const QfsFs *fs, const QfsHandle *handle, guint64 offset);
+/* Records that the size of the inode's version is being reported to a program. */
+void qfs_value_size_reported_locked(QfsInode *inode);
+/* Returns the replaced version that a first read(2) of `size` bytes at offset 0 must use, or NULL. */
+QfsRecord *qfs_reader_sized_version_locked(const QfsHandle *handle, gsize size);
+/* Forgets the sizes that were reported while the handle was open. */
+void qfs_reader_forget_sizes(QfsHandle *handle);
 /* Records that a read(2) at `offset` has returned `length` bytes. */
 void qfs_reader_advance_locked(QfsHandle *handle, guint64 offset, gsize length);
