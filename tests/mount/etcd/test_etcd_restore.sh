@@ -62,6 +62,7 @@ restore() { # KIND MEMBER: replaces the member with the backup.
   if [ "$kind" = bumped ]; then # This happens at an address that no host knows.
     mv "$etcd_dir/m$member" "$etcd_dir/m3" && start_as 3 3 || return
     for _ in {1..30}; do revision=$(member_ctl 3 put /bump x -w json | jq .header.revision); done
+    member_ctl 3 del /bump >/dev/null
     member_ctl 3 compact --physical "$revision" >/dev/null && kill_member 3 && mv "$etcd_dir/m3" "$etcd_dir/m$member"
   fi
   start_as "$member" "$identity"
