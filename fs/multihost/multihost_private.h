@@ -9,4 +9,6 @@ struct QfsMultihostState {
   QfsPathWalks *walks;
   /* Under lock: the names that each client thread has looked up (fs/multihost/rename_race.h). */
   QfsRenameRaces *rename_races;
+  /* What is known of the mounts inside the store (fs/multihost/submounts.h). It has its own lock. */
+  struct QfsSubmounts *submounts;
 };
