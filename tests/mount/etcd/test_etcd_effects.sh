@@ -14,4 +14,18 @@ for host in b c; do
   done
   relay_points python3 "$top/tests/mount/commands/inotify.py" "$work/$host" "$work/a"
 done
+
+# ---- the times of a directory after a removal ----
+old=1000000000
+mtime_on() { stat -c %Y "$work/$1/times"; }
+agrees_with_new_mount() { [ "$(mtime_on b) $(mtime_on c)" = "$(mtime_on new) $(mtime_on new)" ]; }
+mkdir "$work/a/times" && touch "$work/a/times"/{1,2} && touch -d @$old "$work/a/times" || exit 1
+is "$(mtime_on b) $(mtime_on c)" "$old $old" "other hosts show the mtime that was set"
+rm "$work/a/times/1" && touch -d @$old "$work/a/times"
+is "$(mtime_on b) $(mtime_on c)" "$old $old" "they show it if it is set again just after a removal"
+mount_host doomed && rm "$work/doomed/times/2" || exit 1
+kill_host doomed
+expire_host doomed && mount_host new || exit 1
+within 30 agrees_with_new_mount
+is $? 0 "all hosts agree on the mtime if a host dies just after a removal"
 finish
