@@ -5,6 +5,7 @@
  * it.
  */
 #include "cluster/rules/rules.h"
+#include "storage/record/opening.h"
 
 #include <string.h>
 
@@ -61,6 +62,25 @@ static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to
   return TRUE;
 }
 
+/* Determines whether `from` is a directory that leaves a private one by moving to `to`. */
+static gboolean read_leaves_cover(QfsTxn *txn, const QfsName *from, const QfsName *to,
+                                  gboolean *out) {
+  *out = FALSE;
+  if (!qfs_is_directory(from->entry) || qfs_key_dir(from->key) == qfs_key_dir(to->key))
+    return TRUE;
+  g_autoptr(GPtrArray) old = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  g_autoptr(GPtrArray) new = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  if (!qfs_read_ancestors(txn, from->key, old) || !qfs_read_ancestors(txn, to->key, new))
+    return FALSE;
+  /* Both arrays end with the root, so a common ancestor has the same distance from their ends. */
+  for (guint i = 1; i <= old->len; i++) {
+    const QfsRecord *above = old->pdata[old->len - i];
+    const QfsRecord *other = i <= new->len ? new->pdata[new->len - i] : NULL;
+    *out |= qfs_directory_is_private(above) && (other == NULL || other->number != above->number);
+  }
+  return TRUE;
+}
+
 /* Writes the directory entry of `from` under the name `to`, and returns the new version of the
  * moved file (borrowed).
  *
@@ -70,11 +90,13 @@ static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to
  * dropped.
  */
 static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean is_used,
-                             guint64 timestamp) {
+                             gboolean leaves_cover, guint64 timestamp) {
   QfsRecord *moved =
       qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
   if (qfs_is_directory(moved)) {
     moved->digest = is_used ? timestamp : 0;
+    /* A directory whose extended attributes are at their limit moves without this note. */
+    qfs_opening_note(moved, from->entry, leaves_cover, qfs_txn_store_ns(txn));
   }
   if (!qfs_key_is_nameless(to->key))
     qfs_add_event(txn, QFS_CHANGE_RENAME, moved, from->key);
@@ -101,10 +123,12 @@ void qfs_rule_rename(QfsTxn *txn) {
   const QfsRenameFlags flags = txn->request->flags.rename;
   QfsName from, to;
   guint64 timestamp, vacated_at, whiteout = 0;
-  gboolean is_used;
+  gboolean is_used, leaves_cover, other_leaves_cover = FALSE;
   if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to) ||
       !qfs_require_permission(txn, &from) || !qfs_require_permission(txn, &to) ||
-      !read_is_used(txn, &from, &to, &is_used))
+      !read_is_used(txn, &from, &to, &is_used) ||
+      !read_leaves_cover(txn, &from, &to, &leaves_cover) ||
+      ((flags & QFS_RENAME_EXCHANGE) && !read_leaves_cover(txn, &to, &from, &other_leaves_cover)))
     return;
   const gboolean leaves_whiteout = flags & QFS_RENAME_WHITEOUT;
   if (leaves_whiteout && !qfs_choose_number(txn, &whiteout))
@@ -118,9 +142,9 @@ void qfs_rule_rename(QfsTxn *txn) {
       !qfs_choose_timestamp(txn, qfs_name_timestamp(&to), &timestamp))
     return;
 
-  const QfsRecord *moved = move(txn, &from, &to, is_used, timestamp);
+  const QfsRecord *moved = move(txn, &from, &to, is_used, leaves_cover, timestamp);
   if (flags & QFS_RENAME_EXCHANGE) {
-    qfs_txn_answer(txn, moved, move(txn, &to, &from, TRUE, timestamp));
+    qfs_txn_answer(txn, moved, move(txn, &to, &from, TRUE, other_leaves_cover, timestamp));
     return;
   }
   vacate(txn, &from, whiteout, vacated_at);

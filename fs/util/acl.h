@@ -9,10 +9,12 @@
  */
 #pragma once
 
+#include "storage/record/xattrs.h"
+
 #include <glib.h>
 #include <sys/types.h>
 
-#define QFS_ACL_ACCESS "system.posix_acl_access"
+#define QFS_ACL_ACCESS QFS_XATTR_ACCESS_ACL
 #define QFS_ACL_DEFAULT "system.posix_acl_default"
 
 /* Returns TRUE if `value` has the length and version of an encoded ACL. The entries are not

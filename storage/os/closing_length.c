@@ -20,9 +20,10 @@ void qfs_closing_length_prepare(const char *dir, QfsOpeningLengths *out) {
   }
 }
 
-/* The remainder is never 0, which is that of an open database. */
+/* The remainder is never 0, which is that of an open database, nor the one of `before`. */
 static off_t next_length(off_t before, off_t now) {
-  const off_t remainder = before % PERIOD_BYTES % (PERIOD_BYTES - 1) + 1;
+  const off_t step = g_random_int_range(0, PERIOD_BYTES - 2);
+  const off_t remainder = (before % PERIOD_BYTES + step) % (PERIOD_BYTES - 1) + 1;
   const off_t length = now - now % PERIOD_BYTES + remainder;
   return length > now ? length : length + PERIOD_BYTES;
 }

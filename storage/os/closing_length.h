@@ -3,8 +3,8 @@
  * rsync skips a file whose length and second of modification equal those of its earlier copy. A
  * replica overwrites its files in place, so a second rsync could leave an old database beside the
  * emptied WAL. Closing therefore appends a hole of at most a page, which every reader ignores. The
- * length modulo the page size counts the closings, so it differs from earlier ones even if the file has
- * shrunk in between.
+ * length modulo the page size differs from the previous one, even if the file has shrunk in between. It
+ * is otherwise random, because a copy that was mounted for a check has been closed just as often.
  *
  * The WAL has its own rule, because it is shortened to its reserve (checkpoint.c).
  *

@@ -25,6 +25,9 @@
 #define QFS_XATTR_DEADLINE "!expiry"
 /* The attribute that lists the ranges whose bytes were never stored (missing.h). It is hidden too. */
 #define QFS_XATTR_MISSING "!missing"
+/* The hidden attribute that says when a private directory was opened (opening.h). */
+#define QFS_XATTR_OPENED "!opened"
+#define QFS_XATTR_ACCESS_ACL "system.posix_acl_access"
 
 typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
 

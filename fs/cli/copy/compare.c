@@ -6,6 +6,7 @@
 #include "fs/cli/copy/copy_private.h"
 
 #include "storage/record/expiry.h"
+#include "storage/record/opening.h"
 
 gboolean copy_is_visible(const QfsRecord *record) {
   if (!qfs_record_exists(record))
@@ -18,10 +19,11 @@ gboolean copy_is_visible(const QfsRecord *record) {
 static gboolean is_equal(const QfsRecord *source, const QfsRecord *target) {
   const QfsAttr *a = &source->attr, *b = &target->attr;
   if (a->mode != b->mode || a->uid != b->uid || a->gid != b->gid ||
-      !g_bytes_equal(source->xattrs, target->xattrs))
+      !qfs_xattrs_equal_but_openings(source, target))
     return FALSE;
   return qfs_is_directory(source) ||
-         (source->digest == target->digest && a->size == b->size && a->rdev == b->rdev &&
+         (source->digest == target->digest && a->size == b->size &&
+          (source->kind != QFS_KIND_SPECIAL || a->rdev == b->rdev) &&
           (source->timestamp == target->timestamp || a->ctime_ns == b->ctime_ns));
 }
 

@@ -10,7 +10,7 @@
 
 typedef struct {
   const CliHistory *history;
-  int snapshot;            /* A descriptor of its root directory. */
+  int snapshot, next;      /* Descriptors of its root directory, and of that of the next state. */
   gint64 start_ns, end_ns; /* The second that the user has named, or the instant of an age. */
   gint64 next_s;           /* The time of the next snapshot, or G_MAXINT64. */
   GHashTable *unchanged;   /* The set of the paths that are known to have lasted until `end_ns`. */
@@ -43,12 +43,33 @@ static gboolean rows_agree(Inquiry *inquiry, const QfsDeleted *node, const GPtrA
   return TRUE;
 }
 
+/* A file that was renamed over leaves no loss when later ones displace it. Returns TRUE if such a file
+ * may have had the name at the time. */
+static gboolean may_lack_rows(const Inquiry *inquiry, const QfsDeleted *node) {
+  gboolean is_saved_by_rename = FALSE, is_in_gap = FALSE;
+  for (guint i = 0; i < node->entries->len; i++) {
+    const QfsRecord *row = node->entries->pdata[i];
+    if (row->attr.btime_ns < inquiry->start_ns && qfs_trash_entry_time(row) >= inquiry->end_ns)
+      return FALSE;
+    is_saved_by_rename |= qfs_trash_entry_process(row) == QFS_PROCESS_RENAME;
+    is_in_gap |= qfs_trash_entry_time(row) >= inquiry->start_ns &&
+                 row->attr.btime_ns / NS_PER_S <= inquiry->next_s;
+  }
+  if (node->entries->len < QFS_TRASH_PER_NAME || !is_saved_by_rename)
+    return FALSE;
+  /* The snapshots speak for a name that the earlier one has. */
+  g_autofree char *key = qfs_deleted_path(node, "");
+  g_auto(QfsVersion) old = qfs_version_find(inquiry->snapshot, key),
+                     next = qfs_version_find(inquiry->next, key);
+  return old.error != 0 && (is_in_gap || (next.error == 0));
+}
+
 static gboolean trash_agrees(Inquiry *inquiry, QfsDeleted *top) {
   g_autoptr(GPtrArray) all = qfs_deleted_all(top);
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
     if (!rows_agree(inquiry, node, node->entries) || !rows_agree(inquiry, node, node->replaced) ||
-        !rows_agree(inquiry, node, node->losses))
+        !rows_agree(inquiry, node, node->losses) || may_lack_rows(inquiry, node))
       return FALSE;
   }
   return TRUE;
@@ -123,6 +144,7 @@ int qfs_snapshot_at_check(const CliHistory *history, const char *given, const ch
   const gint64 start_ns = time_s * NS_PER_S + (is_age ? now_us % G_USEC_PER_SEC * 1000 : 0);
   Inquiry inquiry = {.history = history,
                      .snapshot = from,
+                     .next = to,
                      .start_ns = start_ns,
                      .end_ns = start_ns + (is_age ? 0 : NS_PER_S),
                      .next_s = after != NULL ? cli_history_time(after) : G_MAXINT64,

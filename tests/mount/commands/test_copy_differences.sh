@@ -21,6 +21,8 @@ from=$other to=$mnt
 mkdir -p "$from"/{mode,empty,revived,busy,file-later,kept}
 for name in purged edited deleted private dir-later linked revived/old kept/old; do echo old >"$from/$name"; done
 ln "$from/linked" "$from/link"
+# The target counts the holes of this file differently.
+random_bytes 300000 >"$work/sparse" && truncate -s 900000 "$work/sparse" && cp "$work/sparse" "$from"
 is "$(reported)" :0 "a copy into an empty store succeeds"
 
 echo new >>"$from/linked" && rm "$from/link" && ln "$from/linked" "$from/link"
@@ -41,7 +43,8 @@ rm -r "$from/kept" && "$QUORUMFS" put -q -t "$future" "$to/kept/new" new
 echo new >"$to/edited" && echo new >"$to/zz-own" && echo new >>"$to/linked"
 rm -r "$to"/{deleted,empty,dir-later,file-later} && mkdir "$to/dir-later" && touch "$to/file-later"
 chmod 700 "$to"/{mode,private}
-(umask 77 && "$QUORUMFS" put -q -t 10 "$from/same-timestamp" same && chmod 755 "$from" && chmod 700 "$to")
+(umask 77 && "$QUORUMFS" put -q -t 10 "$from/same-timestamp" same && chmod 755 "$from")
+sync "$from" && chmod 700 "$to" # The deferred times of the source's root would make it the newer one.
 (umask 22 && "$QUORUMFS" put -q -t 10 "$to/same-timestamp" same)
 all=". deleted dir-later edited empty file-later kept kept/new link linked mode private same-timestamp zz-own"
 is "$(reported)" "$all:1" "copy fails and names each difference of presence, type, content or mode"

@@ -56,6 +56,10 @@ change_all 5th
 unmount_store
 copy_by_length
 mirror_serves 5th
+remainders() { find "$1" -name replica.db -printf '%P %s\n' | sort | awk '{ print $2 % 4096 }'; }
+mount_store && unmount_store || exit 1
+passes "a copy that was mounted as often as its original has other lengths" \
+  test "$(remainders "$store")" != "$(remainders "$work/mirror")"
 is "$(touch "$work/now" && find "$store" -newer "$work/now")" "" "no file of the store has a time in the future"
 
 # The unmounted store's WALs keep their blocks, but their frames must not be applied to the restored databases.

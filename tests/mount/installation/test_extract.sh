@@ -334,6 +334,11 @@ mount_store "nodes=1,replicas=1,node1=$work/ own é\\s"$'\xff' || exit 1
 random_bytes 200000 >"$mnt/file"
 close_store
 matches "a node in a directory of its own is found"
+cp -a "$store" "$work/apart-copy" && cp -a "$work"/' own '* "$work/node-copy"
+store=$work/apart-copy refuses "the store was copied or moved" "a copy of the store does not read the original's node"
+sed -i -e 1d -e '2s/^/\xef\xbb\xbf/' "$work/apart-copy/store.conf" # An editor has added a byte-order mark.
+"$extract" "$work/apart-copy" "$work/apart-out" "node1=$work/node-copy"
+passes "it reads the node that is named" diff "$work/expected" <(tree "$work/apart-out")
 mount_store || exit 1
 echo recent >"$mnt/file"
 kill_daemon

@@ -62,6 +62,9 @@ has "$(visit_store disk/store)" "creating a new, empty store" "a quiet mount say
 umount disk away
 rm "$(visit_store disk/store | sed -n 's/.* delete \(.*\) to allow a new store/\1/p')"
 is "$(visit_store disk/store; echo $?)" 0 "deleting the note that the error names allows a new store"
+mount -t tmpfs -o size=256m none disk && visit_store disk/store && umount disk
+refuses "which is not mounted" "an older store beneath the absent disk is not served" \
+  "$QUORUMFS" mount -o store=disk/store "$mnt"
 
 mkdir bound && mount --bind second bound && visit_store bound/store && umount bound
 refuses "which is not mounted" "a bind mount counts as a disk" "$QUORUMFS" mount -o store=bound/store "$mnt"

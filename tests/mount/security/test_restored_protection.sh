@@ -72,6 +72,17 @@ done
 passes "--into returns it" undelete --into "$(mktemp -d -p "$work")" young/f
 chmod 700 old
 passes "it also returns once its directory is private again" undelete old/sub/f
+mkdir closed_later always_public && mkdir -m 700 given cover && mkdir cover/moved
+"$QUORUMFS" snapshot create open "$mnt" >/dev/null
+chmod 700 closed_later
+for dir in closed_later given cover/moved always_public; do echo secret >$dir/f && rm $dir/f; done
+chmod 755 closed_later && chown 5001 given && mv cover/moved . && touch -d yesterday always_public
+for dir in closed_later given moved; do
+  "$QUORUMFS" undelete $dir/f &>"$work/errors"
+  is "$? $(ls $dir)" "1 " "undelete does not publish a file in the directory $dir"
+done
+passes "new times of a public directory do not count as an opening" undelete always_public/f
+is "$("$QUORUMFS" diff --from open closed_later)" "" "diff ignores that a directory was closed and opened again"
 
 # replaced OLD NEW: prints the status of undelete after a directory with the ACL OLD has given way to one with NEW.
 replaced() {
