@@ -221,6 +221,53 @@ static void test_taken_while_the_holder_returns(void) {
   ASSERT_STATUS(site_put(site, holder, "result", 1), QFS_IO);
 }
 
+static void revoke_session(Site *site, const Host *host) {
+  server_revoke(site->live.server, (gint64)host->product->session.id);
+  network_spread(&site->live);
+}
+
+/* A stalled leader revokes the leases of healthy hosts. An election may follow, in which no host can
+ * start a session. */
+static void test_survives_revoked_sessions(void) {
+  enum { ONE_REVOKED, ALL_REVOKED, ELECTION_FOLLOWS, N_STALLS };
+  for (guint stall = 0; stall < N_STALLS; stall++) {
+    g_autoptr(Site) site = site_new();
+    Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
+    Pending waiter;
+    other->config.timeout_ms = AWAY_MS;
+    begin_taking(other, QFS_LOCK_WAIT, &waiter);
+    site_run(site, 3000);
+    holder->latency_us = 50 * MS;
+    revoke_session(site, holder);
+    if (stall != ONE_REVOKED)
+      revoke_session(site, other);
+    while (stall == ELECTION_FOLLOWS && other->product->session.id != 0)
+      site_run(site, 1);
+    if (stall == ELECTION_FOLLOWS)
+      holder->cut_until_us = other->cut_until_us = site->live.now_us + 3000 * MS;
+    site_run(site, AWAY_MS);
+    g_assert_false(waiter.is_answered);
+    ASSERT_STATUS(site_put(site, holder, "result", 1), QFS_OK);
+    release(site, holder, JOB);
+    site_run(site, 500);
+    g_assert_true(is_granted(&waiter));
+  }
+}
+
+static void test_other_sessions_prolong_no_grace(void) {
+  g_autoptr(Site) site = site_new();
+  Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
+  Pending waiter;
+  begin_taking(other, QFS_LOCK_WAIT, &waiter);
+  site_unmount(site, holder);
+  for (guint64 job = 0; job < 10; job++, site_run(site, 200)) {
+    Host *passing = mount_other(site, 0);
+    ASSERT_STATUS(take(site, passing, OTHER + job), QFS_OK);
+    site_unmount(site, passing);
+  }
+  g_assert_true(is_granted(&waiter));
+}
+
 static void test_command_collects_abandoned_locks(void) {
   g_autoptr(Site) site = site_new();
   Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
@@ -420,6 +467,8 @@ void locks_add(void) {
   harness_add("/etcd/lock/pending-change-ends-with-its-caller",
               test_pending_change_ends_with_its_caller);
   harness_add("/etcd/lock/taken-while-the-holder-returns", test_taken_while_the_holder_returns);
+  harness_add("/etcd/lock/survives-revoked-sessions", test_survives_revoked_sessions);
+  harness_add("/etcd/lock/other-sessions-prolong-no-grace", test_other_sessions_prolong_no_grace);
   harness_add("/etcd/lock/command-collects-abandoned-locks", test_command_collects_abandoned_locks);
   harness_add("/etcd/lock/uncertain-downgrade-is-kept", test_uncertain_downgrade_is_kept);
   harness_add("/etcd/lock/late-lock-is-refused", test_late_lock_is_refused);
