@@ -59,6 +59,8 @@ static void begin(Stage *stage, const QfsRecord *base) {
   QfsRecord *record = stage->record = base != NULL ? qfs_record_copy(base) : qfs_record_new("");
   record->tail_offset =
       MAX(record->tail_offset, request->write.offset + g_bytes_get_size(request->write.data));
+  record->digest = qfs_digest(g_bytes_get_data(request->write.data, NULL),
+                              g_bytes_get_size(request->write.data));
   etcd_name_write(&host->session, record);
   stage->session = host->session.id;
   stage->plan = qfs_layout_stage(request->write.offset, request->write.data, record->attr.size);

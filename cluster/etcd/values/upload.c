@@ -27,6 +27,7 @@ struct EtcdUpload {
   enum { LOADING, READING, STORING } phase;
   GPtrArray *regions; /* The changed regions of the chunk map (EtcdRegion), in ascending order. */
   GArray *blobs;
+  guint gaps; /* EtcdMirror.gaps when the upload began. */
 };
 
 void etcd_name_write(EtcdSession *session, QfsRecord *record) {
@@ -43,6 +44,7 @@ EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRec
   *upload = (EtcdUpload){session, session->mirror->io, cache, record, plan, .phase = LOADING};
   upload->base = etcd_download_new(upload->io, cache, has_base ? base : record);
   upload->base_chunks = has_base ? (base->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE : 0;
+  upload->gaps = session->mirror->gaps;
   upload->regions = g_ptr_array_new_with_free_func(g_free);
   upload->blobs = g_array_new(FALSE, TRUE, sizeof(Blob));
   return upload;
@@ -52,12 +54,20 @@ static EtcdKey name_of(const EtcdUpload *upload, const Blob *blob) {
   return etcd_blob_name(blob->id, upload->record->object, blob->region);
 }
 
+/* Returns TRUE if the host may have returned to a snapshot, which it learns by the end of its session
+ * or cannot rule out after missed commits. A commit that it has forgotten can then use the same blob. */
+static gboolean may_be_shared(const EtcdUpload *upload, const Blob *blob) {
+  const EtcdSession *session = upload->session;
+  return blob->id.placement != session->id || session->valid_until_us == 0 ||
+         upload->gaps != session->mirror->gaps;
+}
+
 void etcd_upload_free(EtcdUpload *upload, gboolean is_unused) {
   for (guint i = 0; i < upload->blobs->len; i++) {
     Blob *blob = &g_array_index(upload->blobs, Blob, i);
     etcd_drop(&blob->future);
     /* If the deletion fails, the blob is garbage collected after the session ends. */
-    if (is_unused && blob->data != NULL)
+    if (is_unused && blob->data != NULL && !may_be_shared(upload, blob))
       blob->future = etcd_blob_withdraw(upload->io, name_of(upload, blob).text);
     etcd_drop(&blob->future);
     g_clear_pointer(&blob->filling, g_byte_array_unref);
@@ -124,7 +134,10 @@ static Blob *blob_for(EtcdUpload *upload, guint64 region) {
   if (last == NULL || last->region != region ||
       last->filling->len + QFS_CHUNK_SIZE > BLOB_BYTES_MAX) {
     Blob blob = {etcd_session_unique(upload->session), region, g_byte_array_new(), NULL, NULL};
-    blob.id.unique = 2 * blob.id.unique + (guint64)etcd_has_bucket(upload->io);
+    /* A host whose virtual machine has returned to a snapshot repeats its serial numbers, and uploads
+     * before it can notice that. The name therefore also depends on the content. */
+    const guint64 name[] = {blob.id.unique, upload->record->digest};
+    blob.id.unique = 2 * qfs_digest(name, sizeof name) + (guint64)etcd_has_bucket(upload->io);
     g_array_append_val(blobs, blob);
   }
   return &g_array_index(blobs, Blob, blobs->len - 1);
@@ -238,6 +251,11 @@ static void delete_region(GArray *ops, QfsObjectId object, guint64 number, gbool
 void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
   const QfsRecord *record = upload->record;
   g_autoptr(GByteArray) garbage = g_byte_array_new();
+  /* A host that has returned to a snapshot may have used the ID of a new object already. */
+  g_autoptr(GBytes) first_write = qfs_spans_new(record->object.placement, record->object.unique);
+  if (g_bytes_equal(record->spans, first_write))
+    etcd_if_revision(txn, ETCD_REVISION_IS, etcd_object_key(ETCD_OBJECTS, record->object).text,
+                     NULL, 0);
   etcd_put(txn->then, etcd_object_key(ETCD_OBJECTS, record->object).text,
            g_bytes_ref(record->spans));
   for (guint i = 0; i < upload->regions->len; i++) {

@@ -20,10 +20,10 @@ static void suspend(Site *site, Host *host) {
 }
 
 /* Makes a commit of the suspended host, which releases all locks. Returns the ID of the commit. */
-static QfsObjectId commit_as(Site *site, const Host *host) {
+static QfsObjectId commit_with_serial(Site *site, const Host *host, guint64 serial) {
   const EtcdSession *session = &host->product->session;
   EtcdHead head = etcd_head_decode(server_value(site->live.server, ETCD_HEAD, G_MAXINT64));
-  head.commit = (QfsObjectId){session->id, session->last_serial + FORGOTTEN_SERIALS};
+  head.commit = (QfsObjectId){session->id, serial};
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_delete(txn->then, ETCD_LOCKS, etcd_end_of(ETCD_LOCKS).text);
   etcd_put(txn->then, ETCD_HEAD, etcd_head_encode(&head));
@@ -32,6 +32,10 @@ static QfsObjectId commit_as(Site *site, const Host *host) {
   network_spread(&site->live);
   g_bytes_unref(head.note);
   return head.commit;
+}
+
+static QfsObjectId commit_as(Site *site, const Host *host) {
+  return commit_with_serial(site, host, host->product->session.last_serial + FORGOTTEN_SERIALS);
 }
 
 static void resume(Site *site, Host *host, Host *other, Return how) {
@@ -87,6 +91,82 @@ static void test_object_ids_are_not_reused(void) {
   }
 }
 
+static void note_status(QfsRequest *request, gpointer status) {
+  *(QfsStatus *)status = request->status;
+  qfs_request_free(request);
+}
+
+/* Begins to create the file "after". *status is QFS_UNKNOWN until the answer. */
+static void begin_put(Host *host, gsize size, char filler, QfsStatus *status) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, "after", note_status, status);
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
+  request->write.data = g_bytes_new_take(g_strnfill(size, filler), size);
+  *status = QFS_UNKNOWN;
+  etcd_host_submit(host->product, request);
+}
+
+static void assert_content(Site *site, Host *host, const char *key, char filler) {
+  g_autoptr(QfsRecord) record = look_up(site, host, key);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
+  request->read.version = qfs_record_ref(record);
+  request->read.length = QFS_CHUNK_SIZE;
+  g_assert_cmpint(site_submit(site, host, request), ==, QFS_OK);
+  g_autofree char *expected = g_strnfill(QFS_CHUNK_SIZE, filler);
+  g_assert_cmpmem(g_bytes_get_data(request->read.data, NULL), g_bytes_get_size(request->read.data),
+                  expected, QFS_CHUNK_SIZE);
+  qfs_request_free(request);
+}
+
+/* The host writes before its watch shows what it has forgotten. Its counters are set back by hand. */
+static void write_with_used_ids(gboolean repeats_number, char filler, Return how) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  Host *other = site_mount(site, &site->live, 0);
+  g_assert_cmpint(site_get(site, host, "after"), ==, QFS_NOT_FOUND);
+  guint64 *counter =
+      repeats_number ? &host->product->numbers.next : &host->product->session.last_serial;
+  qfs_record_unref(create(site, host, "first"));
+  const guint64 at_snapshot = *counter;
+  g_autoptr(QfsRecord) forgotten = create(site, host, "forgotten");
+  *counter = at_snapshot;
+  host->watch.func = NULL;
+  commit_as(site, host);
+  QfsStatus status;
+  begin_put(host, SITE_LARGE_BYTES, filler, &status);
+  site_run(site, 20);
+  resume(site, host, other, how);
+  g_assert_cmpint(status, ==, QFS_OK);
+  g_autoptr(QfsRecord) after = look_up(site, other, "after");
+  g_assert_cmpuint(after->number, !=, forgotten->number);
+  g_assert_false(qfs_object_equal(after->object, forgotten->object));
+  assert_content(site, other, "forgotten", 'x');
+  assert_content(site, other, "after", filler);
+}
+
+static void test_early_write_destroys_nothing(void) {
+  for (Return how = 0; how < N_RETURNS; how++) {
+    write_with_used_ids(TRUE, 'y', how);
+    write_with_used_ids(FALSE, 'y', how);
+    write_with_used_ids(FALSE, 'x', how);
+  }
+}
+
+static void test_forgotten_commit_confirms_no_write(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  Host *other = site_mount(site, &site->live, 0);
+  g_assert_cmpint(site_get(site, host, "after"), ==, QFS_NOT_FOUND);
+  qfs_record_unref(create(site, host, "first"));
+  host->cut_until_us = site->live.now_us + 500 * MS;
+  QfsStatus status;
+  begin_put(host, 1, 'y', &status);
+  g_assert_cmpuint(g_hash_table_size(host->product->commits.by_serial), ==, 1);
+  commit_with_serial(site, host, host->product->session.last_serial);
+  site_run(site, 2 * AWAY_MS);
+  g_assert_cmpint(status, ==, QFS_OK);
+  g_assert_cmpint(site_get(site, other, "after"), ==, QFS_OK);
+}
+
 static QfsStatus take_lock(Site *site, Host *host) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->lock.number = LOCKED_FILE;
@@ -125,6 +205,9 @@ static void test_full_etcd_refuses_a_new_file(void) {
 void reverts_add(void) {
   harness_add("/etcd/revert/file-numbers-are-not-reused", test_file_numbers_are_not_reused);
   harness_add("/etcd/revert/object-ids-are-not-reused", test_object_ids_are_not_reused);
+  harness_add("/etcd/revert/early-write-destroys-nothing", test_early_write_destroys_nothing);
+  harness_add("/etcd/revert/forgotten-commit-confirms-no-write",
+              test_forgotten_commit_confirms_no_write);
   harness_add("/etcd/revert/released-lock-is-lost", test_released_lock_is_lost);
   harness_add("/etcd/revert/full-etcd-refuses-a-new-file", test_full_etcd_refuses_a_new_file);
 }
