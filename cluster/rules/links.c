@@ -157,6 +157,7 @@ void qfs_rule_link(QfsTxn *txn) {
   QfsName from, to;
   guint64 timestamp;
   if (!read_linkable(txn, &from, &to) || !qfs_require_parent(txn, to.key) ||
+      !qfs_require_permission(txn, &to) ||
       !qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
                             &timestamp))
     return;
