@@ -34,6 +34,10 @@ char *etcd_host_awaited_for_time(const EtcdHost *host);
  * The listener is notified that any key may have changed, and all requests fail from now on.
  * `reason` is copied. The host also stops by itself if it notices a restore or a takeover. */
 void etcd_host_stop(EtcdHost *host, const char *reason);
+gboolean etcd_host_is_stopped(const EtcdHost *host);
+/* Records by how much the wall clock is ahead of etcd's. The host stops rather than start the store's
+ * clock from one that is far ahead. Call this before the first tick. */
+void etcd_host_note_clock_lead(EtcdHost *host, gint64 lead_s);
 /* Records that etcd is a restored copy. `owner_revision` is the current mod_revision of the key
  * ETCD_OWNER. The status reports QFS_OWNERSHIP_COPY until a takeover rewrites that key. */
 void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision);

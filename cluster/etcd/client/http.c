@@ -51,6 +51,9 @@ static void finish(CURL *easy, CURLcode code) {
     curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &result.status);
   else
     result.fault = *transfer->fault ? g_strchomp(transfer->fault) : curl_easy_strerror(code);
+  struct curl_header *date;
+  if (curl_easy_header(easy, "Date", 0, CURLH_HEADER, -1, &date) == CURLHE_OK)
+    result.date_s = MAX(curl_getdate(date->value, NULL), 0);
   transfer->done(&result, transfer->user_data);
   http_cancel(transfer);
 }

@@ -16,6 +16,7 @@ typedef struct {
   CURLcode code;
   const char *fault; /* A one-line error message, unless the code is CURLE_OK. */
   long status;       /* The HTTP status code, or 0 if the transfer failed. */
+  gint64 date_s;     /* The time in the Date header, or 0 if there is none. */
   /* The response body, followed by a NUL byte. A body larger than 64 MiB fails the transfer. */
   GBytes *body;
 } HttpResult;

@@ -182,7 +182,8 @@ static void await_joining(Runtime *runtime) {
   const gint64 timeout_us = 2 * etcd_open_timeout_us(&runtime->engine.config);
   gint64 deadline_us = qfs_boottime_us() + timeout_us;
   gboolean has_warned = FALSE;
-  while (!has_joined(runtime) && !is_cancelled(runtime) && network_turn(deadline_us)) {
+  while (!has_joined(runtime) && !etcd_host_is_stopped(runtime->host) && !is_cancelled(runtime) &&
+         network_turn(deadline_us)) {
     g_autofree char *silent = etcd_host_awaited_for_time(runtime->host);
     if (silent == NULL)
       continue;
@@ -204,6 +205,9 @@ static gboolean join_store(Runtime *runtime, GError **error) {
     etcd_host_note_copy(runtime->host, runtime->store.owner_revision);
   if (runtime->network->unchecked_marker != NULL)
     etcd_host_note_bucket_outage(runtime->host);
+  /* A new store has nothing that could expire, and a read-only mount deletes nothing. */
+  if (!runtime->store.is_new && !config->is_read_only)
+    etcd_host_note_clock_lead(runtime->host, runtime->store.clock_lead_s);
   on_tick(runtime);
   await_joining(runtime);
   QfsEngineStatus *status = status_locked(runtime);

@@ -25,6 +25,7 @@ typedef struct {
   gboolean is_new;       /* No store existed under the prefix. */
   gboolean is_copy;      /* etcd is not the cluster that ETCD_OWNER describes. */
   gint64 owner_revision; /* The mod_revision of ETCD_OWNER, or 0 if the key does not exist. */
+  gint64 clock_lead_s;   /* How far this host's wall clock is ahead of etcd's, or 0 if unknown. */
 } EtcdOpened;
 
 /* Sets the error that refuses a writable mount of a restored etcd. `evidence` completes the

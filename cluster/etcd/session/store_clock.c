@@ -10,6 +10,8 @@
 /* A session reports the skew of its wall clock again when that has changed by this much. */
 #define SKEW_CHANGE_US (500 * 1000)
 #define LOOK_US (50 * 1000)
+/* The most by which a wall clock that starts the store's clock may be ahead of etcd's. */
+#define WALL_LEAD_MAX_S (15 * 60)
 
 typedef struct {
   guint64 session;
@@ -267,6 +269,19 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
   clock->offset_us = offset_us;
 }
 
+/* Returns TRUE if this host may start the store's clock. Otherwise stops the host, which would delete
+ * everything that has expired by its wall clock. */
+static gboolean require_plausible_clock(const EtcdStoreClock *clock) {
+  if (clock->was_set || clock->wall_lead_s <= WALL_LEAD_MAX_S)
+    return TRUE;
+  g_autofree char *reason = g_strdup_printf(
+      "this machine's clock is %" G_GINT64_FORMAT " minutes ahead of etcd's, so keys and the trash "
+      "could expire early; correct the clock here or on etcd's machines, or mount with ro",
+      (clock->wall_lead_s + 30) / 60);
+  etcd_note_loss(mirror_of(clock)->io, reason);
+  return FALSE;
+}
+
 /* Finds the offset for a new session. Makes `txn` fail if the session that gave the time has ended
  * ("Publishing the time" in store_clock.h). Returns FALSE if the new session must wait. */
 static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *txn,
@@ -274,7 +289,7 @@ static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *
   const Sample *basis = NULL;
   *out_offset_us = own_offset_us(clock);
   if (others->older == 0 && !others->source.is_set)
-    return TRUE;
+    return require_plausible_clock(clock);
   /* An answer that took longer than PERIOD_US bounds the offset too loosely. It is ignored, and the
    * session asks again. */
   if (others->answer.is_set && others->answer.seen_us - clock->asked_us <= PERIOD_US) {

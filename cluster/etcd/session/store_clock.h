@@ -25,6 +25,8 @@
  *   fails if the session that gave the time has ended. A host that sees no session with the time
  *   can therefore restart the clock, however slow the others are. The exception is a full etcd,
  *   which accepts no sample.
+ * - A mount whose wall clock is far ahead of etcd's may follow the clock, but stops rather than
+ *   start it.
  * - A read-only session gives the time to nobody, and follows the oldest writable session even
  *   if that is younger.
  *
@@ -37,6 +39,8 @@
 
 typedef struct {
   EtcdSession *session;
+  /* How far the wall clock was ahead of etcd's at the mount, or 0. The owner sets this field. */
+  gint64 wall_lead_s;
 
   /* The remaining fields are private to store_clock.c. */
   _Atomic gint64 offset_us; /* The store's time minus the monotonic time. */

@@ -62,6 +62,8 @@ within 60 not is_stored brief
 is $? 0 "a slow host deletes a due key by itself"
 
 unmount_host slow
+CLOCK_FILE=$work/fast.clock fails_with 1 "120 minutes ahead of etcd's" "a fast host does not start the store's clock" \
+  "$QUORUMFS" mount -f -o "$(etcd_options)" "$mnt"
 mount_skewed right 0 || exit 1
 check_keys "after all hosts have left" right
 
@@ -80,9 +82,11 @@ unmount_host viewer
 
 # A power failure of three days. A time namespace stands for the reboot.
 if unshare -T --boottime 1000 true 2>/dev/null; then
+  rm "$work"/right/by-* && unmount_host right && mount_skewed right -259200 || exit 1
+  "$QUORUMFS" put -q "$work/right/by-right" x --ttl 30m
   kill_host right
   restart_member 1 || exit 1
-  set_clock rebooted 259200 && mkdir "$work/rebooted"
+  set_clock rebooted 0 && mkdir "$work/rebooted"
   begin_mount() { # OPTION...
     rm -f "$work/rebooted.err"
     CLOCK_FILE=$work/rebooted.clock unshare -T --boottime 1000 \

@@ -181,6 +181,27 @@ static void test_clock_survives_an_outage(void) {
   }
 }
 
+static Host *begin_fast_mount(Site *site) {
+  Host *host = site_begin_mount(&site->live, 0, 2 * HOUR_MS);
+  etcd_host_note_clock_lead(host->product, 2 * HOUR_MS / 1000);
+  return host;
+}
+
+static void test_fast_clock_starts_nothing(void) {
+  for (guint has_crashed = 0; has_crashed <= 1; has_crashed++) {
+    g_autoptr(Site) site = site_at_noon();
+    Host *right = mount_skewed(site, 0, 0), *follower = begin_fast_mount(site);
+    ASSERT_STATUS(put_expiring(site, right, HOUR_MS), QFS_OK);
+    ASSERT_STATUS(expire(site, follower), QFS_STALE);
+    site_unmount(site, follower);
+    (has_crashed ? fail_power : site_unmount)(site, right);
+    Host *first = begin_fast_mount(site);
+    site_run(site, 10000);
+    g_assert_true(etcd_host_is_stopped(first->product));
+    ASSERT_STATUS(expire(site, mount_skewed(site, 0, 0)), QFS_STALE);
+  }
+}
+
 static void test_guess_of_a_full_store_is_not_inherited(void) {
   g_autoptr(Site) site = site_at_noon();
   fail_power(site, mount_skewed(site, -5 * HOUR_MS, -5 * HOUR_MS));
@@ -310,6 +331,7 @@ void clocks_add(void) {
   harness_add("/etcd/clocks/clock-survives-an-outage", test_clock_survives_an_outage);
   harness_add("/etcd/clocks/guess-of-a-full-store-is-not-inherited",
               test_guess_of_a_full_store_is_not_inherited);
+  harness_add("/etcd/clocks/fast-clock-starts-nothing", test_fast_clock_starts_nothing);
   harness_add("/etcd/clocks/slow-first-host-is-awaited", test_slow_first_host_is_awaited);
   harness_add("/etcd/clocks/one-clock-at-a-time", test_one_clock_at_a_time);
   harness_add("/etcd/clocks/read-only-host-follows", test_read_only_host_follows);
