@@ -61,12 +61,13 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 /* Returns the settings that are in effect (session/settings.h). */
 QfsSettings etcd_host_settings(const EtcdHost *host);
 
-/* Any thread may call the following five functions. They implement the operations of the same name
+/* Any thread may call the following six functions. They implement the operations of the same name
  * in QfsEngineOps. */
 void etcd_host_pin(EtcdHost *host, QfsObjectId object);
 void etcd_host_unpin(EtcdHost *host, QfsObjectId object);
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us);
 gint64 etcd_host_now_ns(EtcdHost *host);
+gint64 etcd_host_due_ms(EtcdHost *host, gint64 deadline_ms);
 gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number);
 
 /* Aborts all requests and revokes the etcd lease. Afterwards the host sends no more requests to

@@ -18,6 +18,12 @@ static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
   return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, qfs_txn_store_ns(txn) / 1000000);
 }
 
+static gint64 due_ms_of(QfsTxn *txn, const QfsRecord *file) {
+  const gint64 deadline_ms = qfs_expiry_of(file);
+  return deadline_ms != 0 && txn->ops->due_ms != NULL ? txn->ops->due_ms(txn, deadline_ms)
+                                                      : deadline_ms;
+}
+
 gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_TTL) &&
          is_due(txn, request->write.deadline_ms);
@@ -41,13 +47,13 @@ gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record, gint64 deadline_ms) {
 }
 
 gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file) {
-  if (is_due(txn, qfs_expiry_of(file)))
+  if (is_due(txn, due_ms_of(txn, file)))
     return qfs_txn_refuse(txn, QFS_EXPIRED);
   return TRUE;
 }
 
 static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {
-  const gint64 deadline_ms = qfs_expiry_of(file);
+  const gint64 deadline_ms = due_ms_of(txn, file);
   if (!qfs_record_exists(file))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if (deadline_ms == 0 || !is_due(txn, deadline_ms))

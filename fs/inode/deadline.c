@@ -13,9 +13,14 @@ gint64 qfs_store_now_ms(const QfsFs *fs) {
   return qfs_engine_now_us(fs->engine) / 1000;
 }
 
-gboolean qfs_file_is_due(const QfsFs *fs, const QfsRecord *record) {
+gint64 qfs_file_due_ms(const QfsFs *fs, const QfsRecord *record) {
   const gint64 deadline_ms = qfs_expiry_of(record);
-  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, qfs_store_now_ms(fs));
+  return deadline_ms != 0 ? qfs_engine_due_ms(fs->engine, deadline_ms) : 0;
+}
+
+gboolean qfs_file_is_due(const QfsFs *fs, const QfsRecord *record) {
+  const gint64 due_ms = qfs_file_due_ms(fs, record);
+  return due_ms != 0 && qfs_expiry_is_due(due_ms, qfs_store_now_ms(fs));
 }
 
 gboolean qfs_file_has_expired(const QfsFs *fs, const QfsRecord *record) {
@@ -25,7 +30,7 @@ gboolean qfs_file_has_expired(const QfsFs *fs, const QfsRecord *record) {
     return is_due;
   /* A call that begins `stale_reads` after the deadline must see every change before the deadline. */
   const gint64 now_us = qfs_boottime_us(),
-               overdue_ms = qfs_store_now_ms(fs) - qfs_expiry_of(record);
+               overdue_ms = qfs_store_now_ms(fs) - qfs_file_due_ms(fs, record);
   const gint64 since_us = MAX(now_us + (stale_ms - overdue_ms) * 1000, 1);
   return fs->engine->ops->current_us(fs->engine, record->key, since_us) >= 0;
 }

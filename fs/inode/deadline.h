@@ -15,6 +15,8 @@
 
 /* Returns the time by the store's clock, in milliseconds since 1970. */
 gint64 qfs_store_now_ms(const QfsFs *fs);
+/* Returns when the file of `record` is due (qfs_engine_due_ms), or 0 if it has no deadline. */
+gint64 qfs_file_due_ms(const QfsFs *fs, const QfsRecord *record);
 /* Returns TRUE if the deadline of `record`, which may be NULL, has passed by the store's clock. */
 gboolean qfs_file_is_due(const QfsFs *fs, const QfsRecord *record);
 /* Like qfs_file_is_due, but with `stale_reads` the host must also have heard from etcd since the

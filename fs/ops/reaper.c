@@ -139,6 +139,14 @@ static gboolean reap(QfsReaper *reaper, const QfsRecord *entry) {
     g_mutex_unlock(&reaper->lock);
     return FALSE;
   }
+  /* A postponed deadline does not hold up the later ones. */
+  const gint64 due_ms = qfs_engine_due_ms(reaper->fs->engine, deadline_ms);
+  if (due_ms > deadline_ms && !qfs_expiry_is_due(due_ms, qfs_store_now_ms(reaper->fs))) {
+    g_mutex_lock(&reaper->lock);
+    schedule_locked(reaper, due_ms);
+    g_mutex_unlock(&reaper->lock);
+    return TRUE;
+  }
   char *key = qfs_expiry_entry_file(entry);
   if (key != NULL) {
     request_begins(reaper);

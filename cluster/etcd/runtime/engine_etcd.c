@@ -346,6 +346,10 @@ static gint64 op_now_ns(QfsEngine *engine) {
   return etcd_host_now_ns(runtime_of(engine)->host);
 }
 
+static gint64 op_due_ms(QfsEngine *engine, gint64 deadline_ms) {
+  return etcd_host_due_ms(runtime_of(engine)->host, deadline_ms);
+}
+
 static gboolean op_has_lost_lock(QfsEngine *engine, guint64 number) {
   return etcd_host_has_lost_lock(runtime_of(engine)->host, number);
 }
@@ -380,6 +384,7 @@ static const QfsEngineOps ops = {
     .listen = op_listen,
     .current_us = op_current_us,
     .now_ns = op_now_ns,
+    .due_ms = op_due_ms,
     .has_lost_lock = op_has_lost_lock,
 };
 

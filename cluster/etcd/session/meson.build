@@ -1,6 +1,7 @@
 etcd_host_sources += files(
   'cache.c',
   'commit.c',
+  'deadlines.c',
   'memory_copy.c',
   'mirror.c',
   'numbers.c',

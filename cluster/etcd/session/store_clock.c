@@ -58,6 +58,10 @@ gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock) {
   return (monotonic_us(clock) + clock->offset_us) * 1000;
 }
 
+gint64 etcd_store_clock_offset_us(const EtcdStoreClock *clock) {
+  return clock->offset_us;
+}
+
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock) {
   return clock->session->id != 0 && clock->session_id == clock->session->id && clock->is_set;
 }

@@ -31,7 +31,8 @@
  *   if that is younger.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
- * may call etcd_store_clock_now_ns. None of them blocks. Failed writes are repeated.
+ * may call etcd_store_clock_now_ns and etcd_store_clock_offset_us. None of them blocks. Failed writes
+ * are repeated.
  */
 #pragma once
 
@@ -73,6 +74,8 @@ void etcd_store_clock_step(EtcdStoreClock *clock);
 
 /* Returns the store's time in nanoseconds since 1970. */
 gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock);
+/* Returns the store's time minus the monotonic time. It changes when the clock is corrected. */
+gint64 etcd_store_clock_offset_us(const EtcdStoreClock *clock);
 /* Returns TRUE if the host has a session, and that session has learned the store's time. */
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
 /* Returns FALSE while a new session is finding out the time. If etcd is too full for that, the host

@@ -301,6 +301,48 @@ static void test_late_put_is_refused(void) {
   g_assert_cmpstr(objects, ==, "");
 }
 
+/* Sets the host's reading of the store's clock back, as a pause of its virtual machine does. */
+static void lag(Host *host, gint64 lag_ms) {
+  host->product->clock.offset_us -= lag_ms * MS;
+  host->skew_ms -= lag_ms;
+}
+
+static void assert_lifetime(Site *site, Host *reaper, guint left_ms) {
+  site_run(site, left_ms - 200);
+  ASSERT_STATUS(expire(site, reaper), QFS_STALE);
+  site_run(site, 400);
+  ASSERT_STATUS(expire(site, reaper), QFS_OK);
+}
+
+/* The paused host's clock is corrected during the longer lifetime, and a sweep of the table passes. */
+static void test_paused_host_gets_its_whole_lease(void) {
+  for (guint ttl_ms = 8000; ttl_ms <= 80000; ttl_ms *= 10)
+    for (guint paused = 0; paused < 2; paused++)
+      for (guint reaper = 0; reaper < 2; reaper++) {
+        g_autoptr(Site) site = site_at_noon();
+        Host *hosts[2];
+        for (guint i = 0; i < 2; i++)
+          hosts[i] = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+        site_run(site, 10000);
+        lag(hosts[paused], 6000);
+        ASSERT_STATUS(put_expiring(site, hosts[paused], ttl_ms), QFS_OK);
+        assert_lifetime(site, hosts[reaper], ttl_ms);
+        site_run(site, 70000);
+        g_assert_cmpuint(g_hash_table_size(hosts[reaper]->product->deadlines.seen), ==, 0);
+      }
+}
+
+/* The pause has cost the host its session, so its clock is corrected while the put waits. */
+static void test_correction_shortens_no_pending_lease(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *other = mount_skewed(site, 0, 0), *paused = mount_skewed(site, 0, 0);
+  lag(paused, 6000);
+  etcd_session_end(&paused->product->session);
+  ASSERT_STATUS(put_expiring(site, paused, 8000), QFS_OK);
+  assert_lead(paused, 0);
+  assert_lifetime(site, other, 8000);
+}
+
 /* A known failure (the exception in session/store_clock.h). The younger host cannot publish the time that it has
  * inherited, so the older one restarts the clock. */
 static void test_one_clock_in_a_full_store(void) {
@@ -323,6 +365,10 @@ void clocks_add(void) {
   harness_add_known_failure("/etcd/clocks/one-clock-in-a-full-store",
                             test_one_clock_in_a_full_store);
   harness_add("/etcd/clocks/late-put-is-refused", test_late_put_is_refused);
+  harness_add("/etcd/clocks/paused-host-gets-its-whole-lease",
+              test_paused_host_gets_its_whole_lease);
+  harness_add("/etcd/clocks/correction-shortens-no-pending-lease",
+              test_correction_shortens_no_pending_lease);
   harness_add("/etcd/clocks/wrong-clock-expires-nothing", test_wrong_clock_expires_nothing);
   harness_add("/etcd/clocks/successor-continues-the-clock", test_successor_continues_the_clock);
   harness_add("/etcd/clocks/returning-host-adopts-a-restarted-clock",
