@@ -26,6 +26,8 @@ is "$("$QUORUMFS" put "$mnt/never" x --timestamp 2)" "superseded by 3" \
   "the delete of an absent key supersedes an older put"
 is "$("$QUORUMFS" delete "$mnt/no/such/key" --timestamp 3)" applied "a delete below missing directories succeeds"
 passes "a delete below missing directories creates no directory" test ! -e "$mnt/no"
+fails_with 1 "use a higher timestamp" "it does not count as a deletion of their names" \
+  "$QUORUMFS" put "$mnt/no" x --timestamp 0
 is "$("$QUORUMFS" put "$mnt/no/such/key" x --timestamp 2)" "superseded by 3" \
   "a delete below missing directories supersedes an older put"
 
