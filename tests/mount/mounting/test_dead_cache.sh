@@ -17,7 +17,7 @@ def outcome(call, *arguments):
     except OSError as error:
         return errno.errorcode[error.errno]
 # The invalidation of a changed page waits for its write-back, which must not hold up the other files.
-mapped = os.open("mapped", os.O_RDWR | os.O_CREAT)
+mapped = os.open(f"mapped-{sys.argv[4]}", os.O_RDWR | os.O_CREAT)
 os.ftruncate(mapped, 4096)
 mapping = mmap.mmap(mapped, 4096)
 fd = os.open("file", os.O_RDONLY)

@@ -501,6 +501,26 @@ static void test_automatic_snapshots_are_thinned_by_age(void) {
   harness_free(harness);
 }
 
+static void test_state_before_a_pause_is_not_thinned(void) {
+  /* The store is unmounted for a night, which adds only seconds to its uptime. The snapshots on both
+   * sides must outlast hours of work, so that a time of that night can be restored. */
+  Harness *harness = harness_with_history(QFS_HISTORY_S_DEFAULT);
+  harness_run(harness, 70 * HARNESS_SECOND);
+  put(harness, "key", "evening");
+  harness_run(harness, 2 * STEP_US);
+  harness_kill(harness);
+  harness->wall_offset_ms += 10 * 3600 * 1000;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, ALL);
+  put(harness, "key", "accident");
+  for (guint i = 0; i < 70; i++) {
+    harness_run(harness, 60 * HARNESS_SECOND);
+    put(harness, "other", "x");
+  }
+  g_assert_true(has_snapshot_with(harness, "key", "evening"));
+  harness_free(harness);
+}
+
 static void test_snapshots_do_not_expire_while_idle(void) {
   /* Snapshots must not expire while nothing changes, so that the first accidental delete after a
    * long pause can be undone. */
@@ -1385,6 +1405,8 @@ void add_history_scenarios(void) {
               test_first_change_after_mount_takes_a_snapshot);
   harness_add("/history/automatic-snapshots-are-thinned-by-age",
               test_automatic_snapshots_are_thinned_by_age);
+  harness_add("/history/state-before-a-pause-is-not-thinned",
+              test_state_before_a_pause_is_not_thinned);
   harness_add("/history/snapshots-do-not-expire-while-idle",
               test_snapshots_do_not_expire_while_idle);
   harness_add("/history/gc-keeps-the-chunk-below-a-patch", test_gc_keeps_the_chunk_below_a_patch);
