@@ -1,6 +1,6 @@
 """Usage: held_calls.py HERE THERE SLOW SLOW-DAEMON MODE
 
-A user's calls on HERE pass the kernel's checks, and then wait for the lock of their file. Meanwhile the host THERE gives
+A user's calls on HERE pass the kernel's checks, and then wait for the lock of their file. The host THERE then gives
 their directories to root and to her second group, with MODE. Prints the result of each call.
 
 A write holds that lock while it waits for its buffer, which is a page of the mount SLOW, whose daemon is stopped.
