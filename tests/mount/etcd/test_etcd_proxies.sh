@@ -39,6 +39,11 @@ within 40 outlasts_lease
 is $? 0 "a session behind the gRPC proxy outlasts its lease"
 exec {lock}>&-
 unmount_host proxied
+etcd_endpoints=http://$etcd_host:23910 mount_host proxied && mount_host direct prefix=/proxied || exit 1
+is "$(host_status proxied .ownership)" owner "a mount through the proxy does not take etcd for a restored copy"
+is "$(host_status direct .ownership)" owner "nor does a direct mount of a store that was created through the proxy"
+unmount_host proxied
+unmount_host direct
 kill_server proxy
 
 # ---- a load balancer ----

@@ -22,6 +22,9 @@ await_probes() { within 60 has_served "$1" $(($(range_requests "$1") + 3)); }
 
 kill_member 1 && within 60 has_failed 1 && start_stray 2 && await_probes 2 && restart_member 1 || exit 1
 is "$(cat "$work/a/key")" value "the mount recovers if a stray etcd appears during an outage"
+advice=$("$QUORUMFS" status "$work/a" | grep -F "etcd at $(member_url 2)")
+has "$advice" "is running but does not hold this store's data" "status says that a stray etcd runs at the endpoint"
+is "$(grep -c "start etcd" <<<"$advice")" 0 "and does not advise starting one there"
 
 kill_member 1 && within 60 has_failed 1 && await_probes 2 && restart_member 1 || exit 1
 is "$(cat "$work/a/key")" value "and if it was there before"
