@@ -1,6 +1,7 @@
 /* mappings.c - finds writable shared mappings, and takes the mapping lock for them. */
 #include "fs/multihost/mappings.h"
 #include "fs/open_files/handle.h"
+#include "fs/util/process_maps.h"
 #include "fs/util/thread.h"
 
 /* Reading a process's maps waits for a lock that the faulting thread can hold. Another thread
@@ -11,7 +12,7 @@
 typedef struct {
   pid_t thread;
   const QfsHandle *handle; /* It is only compared, never dereferenced. */
-  QfsMaps found;
+  guint64 searched_pages;
 } Suspect;
 
 /* A g_atomic_rc_box, referenced by its timers and by the thread or request that works on it. */
@@ -110,21 +111,24 @@ static void take_lock(Check *check) {
 void qfs_mappings_before_write_back(QfsCall *call, QfsCallRun then) {
   Check *check = check_new(call, then);
   check->is_write_back = TRUE;
+  qfs_fs_lock(call->fs);
+  call->inode->multihost.is_locked_whole = FALSE;
+  qfs_fs_unlock(call->fs);
   take_lock(check);
   check_unref(check);
 }
 
 /* --- Finding a mapping --- */
 
-static void spare_large_processes(const Check *check) {
+static void remember_searches(const Check *check) {
   QFS_LOCK_SCOPE(check->call->fs);
-  for (const GList *l = check->call->inode->handles.head; l != NULL; l = l->next) {
-    QfsHandle *handle = l->data;
-    for (guint i = 0; i < check->suspects->len; i++) {
-      const Suspect *suspect = &g_array_index(check->suspects, Suspect, i);
-      handle->is_presumed_unmapped |=
-          suspect->handle == handle && suspect->found == QFS_MAPS_NONE_OF_MANY;
-    }
+  for (guint i = 0; i < check->suspects->len; i++) {
+    const Suspect *suspect = &g_array_index(check->suspects, Suspect, i);
+    const GList *known = suspect->searched_pages != 0
+                             ? g_queue_find(&check->call->inode->handles, suspect->handle)
+                             : NULL;
+    if (known != NULL)
+      ((QfsHandle *)known->data)->searched_pages = suspect->searched_pages;
   }
 }
 
@@ -135,7 +139,7 @@ static void decide(Check *check, gboolean is_mapped) {
     if (is_mapped) {
       take_lock(check);
     } else {
-      spare_large_processes(check);
+      remember_searches(check);
       check->then(check->call);
     }
     g_atomic_int_add(&fs->in_flight, -1);
@@ -146,11 +150,16 @@ static void decide(Check *check, gboolean is_mapped) {
 static void read_maps(gpointer data, gpointer unused) {
   Check *check = data;
   gboolean is_mapped = FALSE;
+  pid_t searched = 0;
   for (guint i = 0; i < check->suspects->len && !is_mapped; i++) {
     Suspect *suspect = &g_array_index(check->suspects, Suspect, i);
-    suspect->found = qfs_thread_find_mapping(suspect->thread, check->minor, check->number);
-    is_mapped = suspect->found == QFS_MAPS_WRITABLE ||
-                (suspect->found == QFS_MAPS_UNKNOWN && i == 0 && check->needs_answer);
+    if (searched != 0 && !qfs_thread_in_other_process(searched, suspect->thread))
+      continue;
+    const QfsMaps found = qfs_process_find_mapping(suspect->thread, check->minor, check->number,
+                                                   &suspect->searched_pages);
+    is_mapped =
+        found == QFS_MAPS_WRITABLE || (found == QFS_MAPS_UNKNOWN && i == 0 && check->needs_answer);
+    searched = found == QFS_MAPS_NONE ? suspect->thread : searched;
   }
   decide(check, is_mapped);
 }
@@ -163,24 +172,20 @@ static gpointer new_pool(gpointer unused) {
   return g_thread_pool_new(read_maps, NULL, -1, FALSE, NULL);
 }
 
-static gboolean is_suspect(const QfsHandle *handle) {
-  return handle->kind == QFS_HANDLE_BOTH && !handle->is_presumed_unmapped;
+static void add_suspect(Check *check, pid_t thread, const QfsHandle *handle) {
+  const Suspect suspect = {thread, handle, handle->searched_pages};
+  if (handle->kind == QFS_HANDLE_BOTH)
+    g_array_append_val(check->suspects, suspect);
 }
 
 /* A page that is filled for one process serves the mappings of all others, so the threads that have opened
  * the file for writing are suspects too. */
 static void add_suspects_locked(Check *check) {
   const QfsCall *call = check->call;
-  check->needs_answer = is_suspect(call->handle);
-  if (check->needs_answer)
-    g_array_append_vals(check->suspects, &(Suspect){.thread = call->thread, .handle = call->handle},
-                        1);
-  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data;
-    if (is_suspect(handle) && (handle != call->handle || handle->thread != call->thread))
-      g_array_append_vals(check->suspects, &(Suspect){.thread = handle->thread, .handle = handle},
-                          1);
-  }
+  check->needs_answer = call->handle->kind == QFS_HANDLE_BOTH;
+  add_suspect(check, call->thread, call->handle);
+  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next)
+    add_suspect(check, ((const QfsHandle *)l->data)->thread, l->data);
 }
 
 void qfs_mappings_before_fill(QfsCall *call, QfsCallRun then) {
@@ -191,8 +196,7 @@ void qfs_mappings_before_fill(QfsCall *call, QfsCallRun then) {
   if (check != NULL)
     add_suspects_locked(check);
   qfs_fs_unlock(fs);
-  if (check == NULL || check->suspects->len == 0) {
-    g_clear_pointer(&check, check_unref);
+  if (check == NULL) {
     then(call);
     return;
   }

@@ -6,12 +6,11 @@
  *
  * The kernel reports neither mmap(2) nor the first store to a page. But mmap(2) drops the pages of a file
  * that is open for writing, so a READ into the page cache always follows. /proc then shows whether it
- * serves a writable shared mapping. If /proc gives no answer, it is assumed to. A process with very many
- * mappings is checked only once for each handle.
+ * serves a writable shared mapping. If /proc gives no answer, it is assumed to.
  *
  * Programs that lock the whole file through a read-write descriptor take turns by themselves, and call
- * msync(2) before they unlock. Their file needs no mapping lock, which would deadlock with their own.
- * SQLite, LMDB and TDB lock ranges.
+ * msync(2) before they unlock. Their file needs no mapping lock, which would deadlock with their own,
+ * until a page is written back while none of them has the exclusive lock. SQLite, LMDB and TDB lock ranges.
  *
  * Invariants
  * - Otherwise, pages are written back only under the mapping lock. A mapping that has become writable
@@ -30,5 +29,5 @@
 
 /* Calls `then` once the READ `call` may fill pages. */
 void qfs_mappings_before_fill(QfsCall *call, QfsCallRun then);
-/* Calls `then` once the WRITE `call` may store the pages of a mapping. */
+/* Calls `then` once the WRITE `call` may store the pages of a mapping without a lock on the whole file. */
 void qfs_mappings_before_write_back(QfsCall *call, QfsCallRun then);

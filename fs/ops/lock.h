@@ -32,3 +32,5 @@ void qfs_locks_flush(QfsCall *call);
 /* Asynchronously releases all remaining locks that were set through `handle`. Called for
  * RELEASE. */
 void qfs_locks_release(QfsFs *fs, const QfsHandle *handle);
+/* Returns TRUE if a process of this host has an exclusive lock on the whole file. */
+gboolean qfs_locks_have_whole_file(QfsFs *fs, const QfsInode *inode);

@@ -34,6 +34,7 @@ mapping = mmap.mmap(fd, 0)
 if sys.argv[3:] == ["read-only"]:
     protect(mmap.PROT_READ)
 mapping.read()  # A page could not be fetched during an outage.
+crowd = []
 print("ok", flush=True)
 for line in iter(sys.stdin.readline, "quit\n"):
     verb, *arguments = line.split()
@@ -51,7 +52,7 @@ for line in iter(sys.stdin.readline, "quit\n"):
         elif verb == "unprotect":
             protect(mmap.PROT_READ | mmap.PROT_WRITE)
         elif verb == "crowd":
-            crowd = [mmap.mmap(-1, 1) for _ in range(int(arguments[0]))]
+            crowd += [mmap.mmap(-1, 1) for _ in range(int(arguments[0]))]
         else:
             fcntl.flock(fd, {"lock": fcntl.LOCK_EX, "unlock": fcntl.LOCK_UN}[verb])
     except OSError as error:

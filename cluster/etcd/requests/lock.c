@@ -38,11 +38,11 @@ static gboolean await_commit(Lock *lock) {
 }
 
 /* Returns TRUE if a request without QFS_LOCK_WAIT has waited long enough for a closing lock. */
-static gboolean has_awaited_closing(Lock *lock) {
+static gboolean has_awaited_closing(Lock *lock, gint64 wait_us) {
   EtcdHost *host = lock->call.host;
   const gint64 now_us = etcd_now_us(&host->io);
   if (lock->closing_until_us == 0)
-    lock->closing_until_us = now_us + CLOSING_WAIT_US;
+    lock->closing_until_us = now_us + wait_us;
   if (now_us < lock->closing_until_us)
     etcd_call_progress(&lock->call);
   return now_us >= lock->closing_until_us &&
@@ -65,10 +65,15 @@ static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other
    * released. */
   const gboolean may_be_closing =
       state == ETCD_LOCK_CLOSING || etcd_space_has_alarm(&call->host->space);
+  const gint64 wait_us = may_be_closing               ? CLOSING_WAIT_US
+                         : qfs_is_mapping_lock(other) ? QFS_MAPPING_WAIT_US
+                                                      : 0;
   if (waits) {
     etcd_call_progress(call);
-  } else if (!may_be_closing || has_awaited_closing(lock)) {
+  } else if (wait_us == 0 || has_awaited_closing(lock, wait_us)) {
     request->lock.conflict = *other;
+    if (qfs_is_mapping_lock(other)) /* It keeps out the locks of all bytes. */
+      request->lock.conflict = (QfsLock){.mode = QFS_LOCK_EXCLUSIVE, .last = G_MAXINT64};
     etcd_call_answer(call, QFS_BUSY);
   }
 }

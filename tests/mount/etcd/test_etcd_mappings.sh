@@ -60,6 +60,8 @@ for host in a b a b; do
   seen+=$(tell "$host" lock 'get 0')$(tell "$host" "set 0 $host" msync)$(tell "$host" unlock)' '
 done
 is "$seen" "ooookok aoookok boookok aoookok " "programs that lock the whole file see each other's changes"
+tell a 'set 0 A' msync >/dev/null
+fails_with 1 "Text file busy" "a change without that lock excludes other hosts again" overwrite "$b/turns" 0
 end_program a
 end_program b
 
@@ -71,5 +73,7 @@ before=$(bytes_read) maps=$(wc -c <"/proc/${program_pid[crowded]}/maps")
 for _ in {1..20}; do tell crowded evict 'get 0' >/dev/null; done
 passes "the daemon does not read a long list of mappings at each fault" \
   test $(($(bytes_read) - before)) -lt $((3 * maps))
+tell crowded 'crowd 1' unprotect evict 'get 0' >/dev/null
+fails_with 1 "Text file busy" "it still notices a later writable mapping" overwrite "$b/crowded" 0
 end_program crowded
 finish
