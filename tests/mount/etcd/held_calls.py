@@ -22,10 +22,21 @@ CALLS = {
 here, there, slow, slow_daemon, mode = sys.argv[1:]
 
 
+def state_of(pid):
+    with open(f"/proc/{pid}/stat") as stat:
+        return stat.read().rpartition(")")[2].split()[0]
+
+
 def is_blocked(pid):
     """A wait for a lock or a page has the state D, whereas a wait for a FUSE request has S."""
-    with open(f"/proc/{pid}/stat") as stat:
-        return stat.read().rpartition(")")[2].split()[0] == "D"
+    return state_of(pid) == "D"
+
+
+def stop_slow_daemon():
+    """The signal takes effect only when each thread runs."""
+    os.kill(int(slow_daemon), signal.SIGSTOP)
+    while any(state_of(f"{slow_daemon}/task/{task}") != "T" for task in os.listdir(f"/proc/{slow_daemon}/task")):
+        time.sleep(0.01)
 
 
 def begin(action, *arguments):
@@ -58,7 +69,7 @@ def run(name):
         os.chown(source, USER, USER)
         buffer.truncate(1 << 20)
         page = mmap.mmap(buffer.fileno(), mmap.PAGESIZE, mmap.MAP_PRIVATE, offset=1 << 19)
-        os.kill(int(slow_daemon), signal.SIGSTOP)
+        stop_slow_daemon()
         try:
             writer = begin(os.write, file.fileno(), memoryview(page)[:1])
             caller = begin(CALLS[name], source, f"{here}/{directory}")
