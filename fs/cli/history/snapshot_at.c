@@ -6,6 +6,8 @@
 #include "fs/cli/history/timeline.h"
 #include "storage/record/hash.h"
 
+#include <string.h>
+
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
 typedef struct {
@@ -87,6 +89,51 @@ static gboolean are_all_later(const Inquiry *inquiry, const GArray *changes) {
   return TRUE;
 }
 
+static gboolean has_row_since(const GPtrArray *rows, gint64 time_ns) {
+  return rows->len > 0 && qfs_trash_entry_time(rows->pdata[rows->len - 1]) >= time_ns;
+}
+
+/* Returns the set of the directories in which a name is known to have changed after the time. */
+static GHashTable *find_changed_directories(const Inquiry *inquiry, const GPtrArray *nodes,
+                                            const GArray *changes) {
+  GHashTable *keys = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  for (guint i = 0; i < nodes->len; i++) {
+    const QfsDeleted *node = nodes->pdata[i];
+    if (node->parent != NULL && (has_row_since(node->entries, inquiry->start_ns) ||
+                                 has_row_since(node->replaced, inquiry->start_ns) ||
+                                 has_row_since(node->losses, inquiry->start_ns)))
+      g_hash_table_add(keys, qfs_deleted_path(node->parent, ""));
+  }
+  for (guint i = 0; i < changes->len; i++) {
+    const char *path = g_array_index(changes, QfsDiffChange, i).to;
+    const char *slash = path != NULL ? strrchr(path, '/') : NULL;
+    if (path != NULL)
+      g_hash_table_add(keys, g_strndup(path, slash != NULL ? (gsize)(slash - path) : 0));
+  }
+  return keys;
+}
+
+/* A file that was created after the snapshot and then moved out of the tree shows only in the mtime of its
+ * directory. Returns FALSE if nothing else explains such a time. */
+static gboolean directories_agree(const Inquiry *inquiry, QfsDeleted *top, const GArray *changes) {
+  g_autoptr(GPtrArray) nodes = qfs_deleted_all(top);
+  g_autoptr(GHashTable) changed = find_changed_directories(inquiry, nodes, changes);
+  for (guint i = 0; i < nodes->len; i++) {
+    const QfsDeleted *node = nodes->pdata[i];
+    if (node->live == NULL || node->live->kind != QFS_KIND_DIRECTORY ||
+        node->live->attr.mtime_ns < inquiry->start_ns)
+      continue;
+    g_autofree char *key = qfs_deleted_path(node, "");
+    g_auto(QfsVersion) old = qfs_version_find(inquiry->snapshot, key),
+                       next = qfs_version_find(inquiry->next, key);
+    if (old.error == 0 && next.error == 0 && !qfs_same_time(old.st.st_mtim, next.st.st_mtim) &&
+        next.st.st_mtim.tv_sec >= inquiry->start_ns / NS_PER_S &&
+        !g_hash_table_contains(changed, key))
+      return FALSE;
+  }
+  return TRUE;
+}
+
 static int ask(const CliHistory *history, const char *given, JsonObject *before,
                JsonObject *after) {
   g_autoptr(JsonArray) choices = json_array_new();
@@ -139,7 +186,8 @@ int qfs_snapshot_at_check(const CliHistory *history, const char *given, const ch
   g_autoptr(GArray) changes =
       qfs_diff(history, (QfsDiffState){(guint64)cli_number(before, "id"), from},
                (QfsDiffState){after != NULL ? (guint64)cli_number(after, "id") : 0, to}, &status);
-  g_autoptr(QfsDeleted) top = status == CLI_OK ? qfs_deleted_load(history, QFS_LOAD_TREE) : NULL;
+  g_autoptr(QfsDeleted) top =
+      status == CLI_OK ? qfs_deleted_load(history, QFS_LOAD_DIRECTORIES) : NULL;
   g_autoptr(GHashTable) unchanged = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   const gint64 start_ns = time_s * NS_PER_S + (is_age ? now_us % G_USEC_PER_SEC * 1000 : 0);
   Inquiry inquiry = {.history = history,
@@ -149,7 +197,8 @@ int qfs_snapshot_at_check(const CliHistory *history, const char *given, const ch
                      .end_ns = start_ns + (is_age ? 0 : NS_PER_S),
                      .next_s = after != NULL ? cli_history_time(after) : G_MAXINT64,
                      .unchanged = unchanged};
-  return top != NULL && trash_agrees(&inquiry, top) && are_all_later(&inquiry, changes)
+  return top != NULL && trash_agrees(&inquiry, top) && are_all_later(&inquiry, changes) &&
+                 directories_agree(&inquiry, top, changes)
              ? CLI_OK
              : ask(history, given, before, after);
 }

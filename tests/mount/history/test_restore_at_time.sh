@@ -11,20 +11,21 @@ next_second() {
   time=$(date -u -d '1 second' +%FT%TZ) && within 60 has_passed "$time" && echo "$time"
 }
 cd "$mnt" || exit 1
-for name in edited appended created saved removed overwritten idle; do
+for name in edited appended created saved moved removed overwritten idle; do
   mkdir -p $name/sub && echo monday | tee $name/f >$name/sub/g
 done
 mkdir .quorumfs/snapshots/monday && next_second >/dev/null
-echo edit | tee -a edited/f appended/f saved/new >created/new
+echo edit | tee -a edited/f appended/f saved/new moved/sub/new >created/new
 at=$(next_second)
 echo oops >edited/f && echo oops >>appended/f && rm -r created/new removed
 echo oops | tee overwritten/f >overwritten/new
+mv moved/sub/new elsewhere
 # Versions that last longer displace the first one from the trash.
 for _ in 1 2 3; do sed -i s/$/x/ saved/new && next_second >/dev/null && next_second >/dev/null; done
 sed -i s/$/x/ saved/new
 
 for state in "before the next snapshot" "after it"; do
-  for path in edited appended/f created saved; do
+  for path in edited appended/f created saved moved; do
     asks "choose one of the nearest" "restore asks for $path $state" "$QUORUMFS" restore --at "$at" $path
   done
   for path in removed overwritten idle; do
