@@ -121,8 +121,8 @@ QfsRecord *qfs_tombstone(QfsTxn *txn, const char *key, guint64 timestamp);
 /* Writes `record` if it is newer than `stored` (last writer wins), and answers the request with
  * the newer of the two. Takes ownership of `record`. Returns FALSE if nothing was written. */
 gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *record);
-/* Answers that the request was superseded by a version with the timestamp `by`. `stored` may be
- * NULL. Always returns FALSE. */
+/* Answers that the request was superseded by a version with the timestamp `by`. Always returns
+ * FALSE. */
 gboolean qfs_superseded(QfsTxn *txn, const QfsRecord *stored, guint64 by);
 /* Adds a change notification to the transaction, unless the request is for a file that no longer
  * has a name. */
