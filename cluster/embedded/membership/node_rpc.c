@@ -179,12 +179,19 @@ gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us) {
   return rpc != NULL ? now_us - rpc->first_us : 0;
 }
 
+static void ping(QfsCoordinator *c, guint node) {
+  qfs_rpc_send(c, &c->peer[node], qfs_message_new(QFS_MESSAGE_PING, node), pong, NULL);
+}
+
 void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes) {
-  QFS_FOR_EACH_NODE (node, nodes & qfs_peers_alive(c)) {
-    QfsPeer *peer = &c->peer[node];
-    if (peer->outstanding == 0)
-      qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), pong, NULL);
-  }
+  QFS_FOR_EACH_NODE (node, nodes & qfs_peers_alive(c))
+    if (c->peer[node].outstanding == 0)
+      ping(c, node);
+}
+
+void qfs_rpc_refresh_stats(QfsCoordinator *c) {
+  QFS_FOR_EACH_NODE (node, qfs_peers_alive(c))
+    ping(c, node);
 }
 
 /* Pings the idle nodes once per request timeout, so that the failure of an idle node is noticed

@@ -42,6 +42,9 @@ void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done);
 /* Pings those of `nodes` that have no unanswered request. A node's silence is noticed only while it
  * owes a reply (liveness.c). */
 void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes);
+/* Asks the nodes for their statistics, which otherwise lag behind the writes until a sync round. A
+ * node answers before it answers any later request. */
+void qfs_rpc_refresh_stats(QfsCoordinator *c);
 /* Sends a message without tracking a reply. Takes ownership of `message`. */
 void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message);
 /* Pings idle nodes, resends unanswered requests on lossy links, and retries failed and
