@@ -12,43 +12,62 @@ typedef struct {
   gsize value_len;
 } Entry;
 
-/* Decodes the entry at offset *at and advances *at past it. Returns FALSE if there is no valid
- * entry. */
-static gboolean next(GBytes *list, gsize *at, Entry *out) {
+typedef struct {
+  const guint8 *at, *end;
+} Reader;
+
+static Reader reader_of(GBytes *list) {
   gsize len = 0;
   const guint8 *bytes = list != NULL ? g_bytes_get_data(list, &len) : NULL;
-  if (*at + 1 > len || *at + 1 + bytes[*at] + 4 > len)
+  return (Reader){bytes, len > 0 ? bytes + len : bytes};
+}
+
+/* Decodes the next entry and advances past it. Returns FALSE if there is no valid entry. */
+static inline gboolean next(Reader *in, Entry *out) {
+  if (in->at == in->end || in->at[0] == 0 || 1 + in->at[0] + 4 > in->end - in->at)
     return FALSE;
-  out->start = bytes + *at;
-  out->name_len = bytes[*at];
-  out->name = bytes + *at + 1;
+  out->start = in->at;
+  out->name_len = in->at[0];
+  out->name = in->at + 1;
   guint32 value_len;
   memcpy(&value_len, out->name + out->name_len, sizeof value_len);
   out->value_len = GUINT32_FROM_BE(value_len);
   out->value = out->name + out->name_len + 4;
-  gsize end = (gsize)(out->value - bytes) + out->value_len;
-  if (out->name_len == 0 || end > len)
+  if (out->value_len > (gsize)(in->end - out->value))
     return FALSE;
-  *at = end;
+  in->at = out->value + out->value_len;
   return TRUE;
 }
 
-/* Returns <0, 0 or >0 if the entry's name sorts before, equal to, or after `name`. */
-static int order(const Entry *entry, const char *name) {
-  gsize len = strlen(name);
+/* Returns <0, 0 or >0 if the entry's name sorts before, equal to, or after the `len` bytes of
+ * `name`. */
+static int order(const Entry *entry, const char *name, gsize len) {
   int bytes = memcmp(entry->name, name, MIN(entry->name_len, len));
   return bytes != 0 ? bytes : (entry->name_len > len) - (entry->name_len < len);
 }
 
-const guint8 *qfs_xattrs_find(GBytes *list, const char *name, gsize *out_len) {
-  Entry entry;
-  for (gsize at = 0; next(list, &at, &entry);) {
-    if (order(&entry, name) != 0)
-      continue;
-    *out_len = entry.value_len;
-    return entry.value;
+/* Advances past the entries that sort before `name`, and then past the entry of that name. Returns
+ * TRUE and stores that entry in *out if it exists. Every change of a file looks for several names of
+ * the store and the kernel, which sort before "user.", so those searches end at once. */
+static gboolean seek(Reader *in, const char *name, Entry *out) {
+  const gsize len = strlen(name);
+  while (next(in, out)) {
+    const int side = order(out, name, len);
+    if (side > 0)
+      in->at = out->start;
+    if (side >= 0)
+      return side == 0;
   }
-  return NULL;
+  return FALSE;
+}
+
+const guint8 *qfs_xattrs_find(GBytes *list, const char *name, gsize *out_len) {
+  Reader in = reader_of(list);
+  Entry entry;
+  if (!seek(&in, name, &entry))
+    return NULL;
+  *out_len = entry.value_len;
+  return entry.value;
 }
 
 static void append(GByteArray *out, const char *name, const void *value, gsize len) {
@@ -61,34 +80,38 @@ static void append(GByteArray *out, const char *name, const void *value, gsize l
     g_byte_array_append(out, value, (guint)len);
 }
 
+/* Returns TRUE if the encoded list is within the size limits. */
+static gboolean fits(const GByteArray *list) {
+  gsize names = 0;
+  Entry entry;
+  for (Reader in = {list->data, list->data + list->len};
+       list->len > QFS_XATTR_NAMES_MAX && next(&in, &entry);)
+    names += entry.name_len + 1;
+  return list->len <= QFS_XATTRS_MAX && names <= QFS_XATTR_NAMES_MAX;
+}
+
 int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize len, QfsXattrHow how,
                       GBytes **out) {
-  gsize old_len;
-  gboolean exists = qfs_xattrs_find(list, name, &old_len) != NULL;
   g_assert(strlen(name) >= 1 && strlen(name) <= G_MAXUINT8 && len <= QFS_XATTR_VALUE_MAX);
+  Reader in = reader_of(list);
+  Entry entry;
+  const guint8 *first = in.at;
+  const gboolean exists = seek(&in, name, &entry);
   if (exists && how == QFS_XATTR_CREATE)
     return EEXIST;
   if (!exists && (how == QFS_XATTR_REPLACE || value == NULL))
     return ENODATA;
+  const guint8 *place = exists ? entry.start : in.at, *rest = in.at;
+  while (next(&in, &entry)) /* Leave out the invalid end of a malformed list. */
+    continue;
   GByteArray *bytes = g_byte_array_new();
-  gboolean put = value == NULL;
-  gsize names = 0;
-  Entry entry;
-  for (gsize at = 0; next(list, &at, &entry);) {
-    int side = order(&entry, name);
-    if (side >= 0 && !put) {
-      append(bytes, name, value, len);
-      put = TRUE;
-    }
-    if (side == 0)
-      continue;
-    names += entry.name_len + 1;
-    g_byte_array_append(bytes, entry.start, (guint)(entry.value + entry.value_len - entry.start));
-  }
-  if (!put)
+  if (place != first)
+    g_byte_array_append(bytes, first, (guint)(place - first));
+  if (value != NULL)
     append(bytes, name, value, len);
-  if (value != NULL &&
-      (bytes->len > QFS_XATTRS_MAX || names + strlen(name) + 1 > QFS_XATTR_NAMES_MAX)) {
+  if (in.at != rest)
+    g_byte_array_append(bytes, rest, (guint)(in.at - rest));
+  if (value != NULL && !fits(bytes)) {
     g_byte_array_unref(bytes);
     return ENOSPC;
   }
@@ -100,7 +123,7 @@ GByteArray *qfs_xattrs_names(GBytes *list, gboolean trusted) {
   static const char prefix[] = "trusted.";
   GByteArray *names = g_byte_array_new();
   Entry entry;
-  for (gsize at = 0; next(list, &at, &entry);) {
+  for (Reader in = reader_of(list); next(&in, &entry);) {
     gboolean hidden =
         entry.name_len >= strlen(prefix) && memcmp(entry.name, prefix, strlen(prefix)) == 0;
     if ((hidden && !trusted) || (entry.name_len > 0 && entry.name[0] == '!'))

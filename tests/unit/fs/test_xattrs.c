@@ -63,6 +63,24 @@ static void test_errors(void) {
   g_bytes_unref(one);
 }
 
+static void test_names_fit_a_listing(void) {
+  g_test_message("Attributes are accepted until listxattr(2) could no longer return their names.");
+  g_autoptr(GBytes) list = NULL;
+  GBytes *none = NULL;
+  char name[G_MAXUINT8 + 1];
+  const guint n = QFS_XATTR_NAMES_MAX / sizeof name;
+  for (guint i = 0; i < n; i++) {
+    g_snprintf(name, sizeof name, "user.%0250u", i * 37 % n);
+    set(&list, name, "old");
+  }
+  g_assert_cmpint(qfs_xattrs_change(list, "user.a", "", 0, QFS_XATTR_SET, &none), ==, ENOSPC);
+  set(&list, name, "new");
+  for (guint i = 0; i < n; i++) {
+    g_snprintf(name, sizeof name, "user.%0250u", i * 37 % n);
+    assert_value(list, name, i < n - 1 ? "old" : "new");
+  }
+}
+
 static void test_corrupt_lists(void) {
   g_test_message("A corrupt attribute list is read up to its first invalid entry.");
   g_autoptr(GBytes) list = NULL;
@@ -144,6 +162,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/fs/xattrs/equal-attributes-have-equal-encodings",
                   test_equal_attributes_have_equal_encodings);
   g_test_add_func("/fs/xattrs/errors", test_errors);
+  g_test_add_func("/fs/xattrs/names-fit-a-listing", test_names_fit_a_listing);
   g_test_add_func("/fs/xattrs/corrupt-lists", test_corrupt_lists);
   g_test_add_func("/fs/acl/acl-and-mode-stay-consistent", test_acl_and_mode_stay_consistent);
   return g_test_run();
