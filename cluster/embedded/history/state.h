@@ -82,6 +82,9 @@ typedef struct QfsSweepState {
   /* Earliest time at which historical versions are collected again, unless a request waits for
    * the space. */
   gint64 at_us;
+  /* Earliest time at which an urgent sweep starts, unless `skips_pause` is set. */
+  gint64 soon_us;
+  gboolean skips_pause;
   /* After a failure, historical versions are not collected again before this time. */
   gint64 failed_until_us;
   /* Sequence number of the last write of ranges, the records that summarize many discarded trash

@@ -19,6 +19,8 @@ gboolean qfs_sweep_is_pending(const QfsCoordinator *c);
  * deleted or trash entries have expired. `is_urgent` means that a request waits for the disk
  * space. */
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
+/* Requests an urgent sweep that may wait for up to a second after the last one. */
+void qfs_sweep_want_soon(QfsCoordinator *c);
 /* Adds `bytes` to the disk usage of each snapshot taken between the sequence numbers `birth` and
  * `until`. Does nothing unless a history sweep is running. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);

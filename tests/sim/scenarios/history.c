@@ -968,6 +968,33 @@ static void test_small_puts_do_not_reread_a_large_file(void) {
   harness_free(harness);
 }
 
+static void test_deleted_snapshots_share_a_sweep(void) {
+  /* A sweep reads all history, so one sweep for each deleted snapshot would take quadratic time. */
+  enum { SNAPSHOTS = 100 };
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
+  char name[16];
+  guint64 positions[SNAPSHOTS];
+  for (guint i = 0; i < SNAPSHOTS; i++) {
+    g_snprintf(name, sizeof name, "%u", i);
+    put(harness, key, name);
+    positions[i] = take_snapshot(harness, name);
+  }
+  put(harness, key, "last");
+  harness_wait_idle(harness, ALL);
+  const guint walks = harness->sent[1][QFS_MESSAGE_WALK];
+  for (guint i = 0; i < SNAPSHOTS; i++) {
+    g_snprintf(name, sizeof name, "%u", i);
+    g_assert_true(has_historical_version(harness, 1, key, positions[i]));
+    end_snapshot(harness, name);
+  }
+  harness_run(harness, 2 * HARNESS_SECOND);
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_WALK] - walks, <=, SNAPSHOTS / 5);
+  for (guint i = 0; i < SNAPSHOTS; i++)
+    g_assert_false(has_historical_version(harness, 1, key, positions[i]));
+  harness_free(harness);
+}
+
 static void test_scrub_does_not_restore_garbage(void) {
   /* A historical version that no snapshot needs is waiting for garbage collection, and one
    * replica has already discarded one of its chunks. A scrub must not restore that chunk. */
@@ -1354,6 +1381,7 @@ void add_history_scenarios(void) {
               test_swept_chunks_wait_for_a_new_replica);
   harness_add("/history/small-puts-do-not-reread-a-large-file",
               test_small_puts_do_not_reread_a_large_file);
+  harness_add("/history/deleted-snapshots-share-a-sweep", test_deleted_snapshots_share_a_sweep);
   harness_add("/history/times/after-the-clock-goes-back", test_times_after_the_clock_goes_back);
   harness_add_with_data("/history/times/with-a-short-interval", GUINT_TO_POINTER(STAYS_MOUNTED),
                         test_times_do_not_run_ahead);
