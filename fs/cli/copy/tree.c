@@ -213,8 +213,15 @@ static gboolean copy_page(CopyWorker *worker, CopyEntry *dir, GError **error) {
   g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)copy_entry_unref);
   if (merge_pages(worker->copy, dir, &sources, &targets, entries))
     copy_push(worker->copy, copy_page, dir);
-  for (guint i = entries->len; i-- > 0;)
-    copy_push(worker->copy, copy_name, entries->pdata[i]);
+  for (guint i = entries->len; i-- > 0;) {
+    CopyEntry *entry = entries->pdata[i];
+    /* A value that need not be copied takes no request, and so is not worth a task. */
+    if (entry->source->kind != QFS_KIND_VALUE || qfs_record_is_link(entry->target) ||
+        source_wins(entry))
+      copy_push(worker->copy, copy_name, entry);
+    else if (!copy_name(worker, entry, error))
+      return FALSE;
+  }
   return TRUE;
 }
 
