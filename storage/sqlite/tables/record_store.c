@@ -290,6 +290,17 @@ gboolean qfs_record_store_has_version(QfsReplica *replica, const char *key,
          row->tail_offset == record->tail_offset;
 }
 
+gboolean qfs_record_store_last_seq(QfsReplica *replica, guint64 *out_seq, GError **error) {
+  QfsConnection *connection = qfs_connection(replica);
+  gboolean row;
+  g_autoptr(QfsCursor) cursor =
+      qfs_connection_statement(connection, QFS_SQL_RECORD_LAST_SEQ, error);
+  if (cursor == NULL || !qfs_connection_step(connection, cursor, &row, error))
+    return FALSE;
+  *out_seq = row ? qfs_column_u64(cursor, 0) : 0;
+  return TRUE;
+}
+
 /* A version that is already stored is written again only to raise its sequence number. */
 QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *stored) {
   if (record->is_placeholder || stored->is_placeholder) {
