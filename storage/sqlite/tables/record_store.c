@@ -235,6 +235,13 @@ static gboolean judge_by_version(QfsConnection *connection, const QfsRecord *rec
 
   if (!stored_head(connection, record->key, &timestamp, &stored, error))
     return FALSE;
+  /* The tombstone of a historical version has that version's timestamp, and wins the tie. */
+  const gboolean wins_tie = record->kind == QFS_KIND_TOMBSTONE && !record->is_placeholder &&
+                            stored.kind > (int)QFS_KIND_TOMBSTONE && timestamp == record->timestamp;
+  if (wins_tie) {
+    *out_verdict = (QfsVerdict){QFS_APPLY_APPLIED, TRUE, stored, FALSE};
+    return TRUE;
+  }
   const gboolean needs_row =
       stored.kind >= 0 && (timestamp == record->timestamp || record->is_placeholder);
   if (needs_row && connection->versions != NULL) {
