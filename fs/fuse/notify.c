@@ -321,9 +321,10 @@ void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino) {
     fuse_lowlevel_notify_inval_inode(notify->fs->se, ino, -1, 0);
 }
 
-void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte) {
-  struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(1);
-  bytes.buf[0].mem = &byte;
+void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gconstpointer data,
+                      gsize size) {
+  struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(size);
+  bytes.buf[0].mem = (gpointer)data;
   if (!g_atomic_int_get(&notify->quiet))
     fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)offset, &bytes, 0);
 }
