@@ -37,8 +37,11 @@ static void run_begin(QfsCall *call) {
 }
 
 static void run_changes(QfsCall *call) {
-  if (qfs_history_await_changes(call, &((QfsControlRead *)call)->storing) == QFS_PROCEED)
-    qfs_control_read_now(call);
+  if (qfs_history_await_changes(call, &((QfsControlRead *)call)->storing) == QFS_SUSPENDED)
+    return;
+  control_copy_note_truncations(qfs_control_copy_of(call->handle->control),
+                                (guint)g_atomic_int_get(&call->fs->deferred_changes));
+  qfs_control_read_now(call);
 }
 
 QfsFlow qfs_copy_read_call(QfsCall *call) {

@@ -36,3 +36,6 @@ typedef struct {
  * may be in any order. If something cannot be compared, prints an error, continues with the rest,
  * and sets *out_status to CLI_FAILED. Otherwise sets it to CLI_OK. */
 GArray *qfs_diff(const CliHistory *history, QfsDiffState from, QfsDiffState to, int *out_status);
+/* Returns a new table that maps the path of a directory, in either state, to the set of its names at or
+ * below which something may have changed. Returns NULL, and prints nothing, if that is not known. */
+GHashTable *qfs_diff_touched(const CliHistory *history, QfsDiffState from, QfsDiffState to);
