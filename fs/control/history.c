@@ -69,7 +69,7 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
                            space, lines->str);
 }
 
-void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names) {
+void control_add_history(json_t *json, const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "history_s", status->history_s);
   status_add_number(json, "history_cut_s", (guint64)status->history_cut_s);
   status_add_number(json, "history_bytes", status->history_bytes);
@@ -77,38 +77,36 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
   status_add_number(json, "snapshots_bytes", status->snapshots_bytes);
   const QfsShortened *shortened = &status->history_shortened;
   status_add_number(json, "history_budget_bytes", status->history_budget.bytes);
-  status_add_text(json, "history_limited_by", qfs_history_limit_name(status->history_budget.limit));
+  qfs_json_set_text(json, "history_limited_by",
+                    qfs_history_limit_name(status->history_budget.limit));
   status_add_number(json, "history_shortened_snapshots", shortened->snapshots);
   status_add_number(json, "history_shortened_ms", (guint64)MAX(shortened->at_ms, 0));
-  status_add_text(json, "history_shortened_by",
-                  shortened->snapshots > 0 ? qfs_history_limit_name(shortened->limit) : NULL);
-  status_add_flag(json, "history_gc_running", status->history_gc_running);
-  status_add_text(json, "history_gc_waits_for",
-                  !status->quorum                  ? "a quorum"
-                  : status->history_gc_lacks_space ? "free disk space"
-                                                   : NULL);
-  json_builder_set_member_name(json, "snapshots");
-  json_builder_begin_array(json);
+  qfs_json_set_text(json, "history_shortened_by",
+                    shortened->snapshots > 0 ? qfs_history_limit_name(shortened->limit) : NULL);
+  qfs_json_set_flag(json, "history_gc_running", status->history_gc_running);
+  qfs_json_set_text(json, "history_gc_waits_for",
+                    !status->quorum                  ? "a quorum"
+                    : status->history_gc_lacks_space ? "free disk space"
+                                                     : NULL);
+  json_t *list = status_add_array(json, "snapshots");
   for (guint i = 0; with_names && status->snapshots != NULL && i < status->snapshots->len; i++) {
     const QfsSnapshot *snapshot = &g_array_index(status->snapshots, QfsSnapshot, i);
     g_autofree char *time = qfs_snapshot_time_text(snapshot->time_s);
-    json_builder_begin_object(json);
-    status_add_number(json, "id", snapshot->position);
-    status_add_text(json, "time", time);
-    status_add_text(json, "name", snapshot->name);
-    status_add_number(json, "bytes", snapshot->space);
-    status_add_flag(json, "damaged", snapshot->is_damaged);
-    status_add_flag(json, "undo", snapshot->undo != QFS_UNDO_NONE);
+    json_t *item = status_append_object(list);
+    status_add_number(item, "id", snapshot->position);
+    qfs_json_set_text(item, "time", time);
+    qfs_json_set_text(item, "name", snapshot->name);
+    status_add_number(item, "bytes", snapshot->space);
+    qfs_json_set_flag(item, "damaged", snapshot->is_damaged);
+    qfs_json_set_flag(item, "undo", snapshot->undo != QFS_UNDO_NONE);
     g_autofree char *expires = snapshot->undo == QFS_UNDO_EXPIRING
                                    ? qfs_snapshot_time_text(snapshot->time_s + QFS_UNDO_S)
                                    : NULL;
-    status_add_text(json, "expires", expires);
+    qfs_json_set_text(item, "expires", expires);
     g_autofree char *gap = snapshot->gap_s != 0 ? qfs_snapshot_time_text(snapshot->gap_s) : NULL;
-    status_add_text(json, "gap", gap);
+    qfs_json_set_text(item, "gap", gap);
     const gint64 current_for_s = qfs_snapshot_list_current_for(
         status->snapshots, i, status->snapshot_interval_ms, g_get_real_time() / G_USEC_PER_SEC);
-    status_add_number(json, "current_for_s", (guint64)current_for_s);
-    json_builder_end_object(json);
+    status_add_number(item, "current_for_s", (guint64)current_for_s);
   }
-  json_builder_end_array(json);
 }

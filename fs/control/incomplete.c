@@ -30,14 +30,13 @@ void control_append_incomplete(GString *out, const QfsControl *control, gboolean
   }
 }
 
-void control_add_incomplete(JsonBuilder *json, const QfsControl *control, gboolean with_names) {
+void control_add_incomplete(json_t *json, const QfsControl *control, gboolean with_names) {
   guint files, unrecorded;
   g_auto(GStrv) paths = report(control, with_names, &files, &unrecorded);
   status_add_number(json, "incomplete_files", files);
   status_add_number(json, "unstored_files", unrecorded);
-  json_builder_set_member_name(json, "incomplete_names");
-  json_builder_begin_array(json);
+  json_t *names = json_array();
   for (char **path = paths; *path != NULL; path++)
-    json_builder_add_string_value(json, *path);
-  json_builder_end_array(json);
+    json_array_append_new(names, qfs_json_string(*path));
+  json_object_set_new(json, "incomplete_names", names);
 }

@@ -32,7 +32,7 @@ build        fuse3                has_command fusermount3
 build        libc6-dev            has_header stdio.h
 build        libfuse3-dev         has_library fuse3 3.14
 build        libglib2.0-dev       has_library glib-2.0 2.74
-build        libjson-glib-dev     has_library json-glib-1.0 1.6
+build        libjansson-dev       has_library jansson 2.14
 build        libsqlite3-dev       has_library sqlite3 3.40
 build        libxxhash-dev        has_library libxxhash 0.8
 build        libzstd-dev          has_library libzstd 1.5

@@ -1,74 +1,102 @@
-/* json_text.c - serializes JSON. See json_text.h. */
+/* json_text.c - builds, reads and serializes JSON. See json_text.h. */
 #include "fs/util/json_text.h"
 
 #include <string.h>
 
-/* Returns a new node with the percent-encoded form of a string or of an array of strings. Returns
- * NULL for other nodes, and if all the strings are valid UTF-8. */
-static JsonNode *encode_if_invalid(JsonNode *node) {
-  g_autoptr(JsonArray) encoded = json_array_new();
-  JsonArray *array = JSON_NODE_HOLDS_ARRAY(node) ? json_node_get_array(node) : NULL;
+json_t *qfs_json_string(const char *text) {
+  return text != NULL ? json_string_nocheck(text) : json_null();
+}
+
+void qfs_json_set_text(json_t *object, const char *name, const char *text) {
+  json_object_set_new(object, name, qfs_json_string(text));
+}
+
+void qfs_json_set_number(json_t *object, const char *name, gint64 number) {
+  json_object_set_new(object, name, json_integer(number));
+}
+
+void qfs_json_set_flag(json_t *object, const char *name, gboolean flag) {
+  json_object_set_new(object, name, json_boolean(flag));
+}
+
+const char *qfs_json_get_text(const json_t *object, const char *name, const char *otherwise) {
+  const char *text = json_string_value(json_object_get(object, name));
+  return text != NULL ? text : otherwise;
+}
+
+gint64 qfs_json_get_number(const json_t *object, const char *name, gint64 otherwise) {
+  const json_t *member = json_object_get(object, name);
+  return json_is_integer(member) ? json_integer_value(member) : otherwise;
+}
+
+/* Returns a new value with the percent-encoded form of a string or of an array of strings. Returns
+ * NULL for other values, and if all the strings are valid UTF-8. */
+static json_t *encode_if_invalid(const json_t *value) {
+  g_autoptr(json_t) encoded = json_array();
+  const gboolean is_array = json_is_array(value);
   gboolean is_valid = TRUE;
-  for (guint i = 0; i < (array != NULL ? json_array_get_length(array) : 1); i++) {
-    JsonNode *element = array != NULL ? json_array_get_element(array, i) : node;
-    if (json_node_get_value_type(element) != G_TYPE_STRING)
+  for (gsize i = 0; i < (is_array ? json_array_size(value) : 1); i++) {
+    const char *text = json_string_value(is_array ? json_array_get(value, i) : value);
+    if (text == NULL)
       return NULL;
-    const char *text = json_node_get_string(element);
     g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)text, strlen(text), "/");
-    json_array_add_string_element(encoded, escaped);
+    json_array_append_new(encoded, json_string(escaped));
     is_valid = is_valid && g_utf8_validate(text, -1, NULL);
   }
-  if (is_valid)
-    return NULL;
-  return array != NULL ? json_node_init_array(json_node_alloc(), encoded)
-                       : json_array_dup_element(encoded, 0);
+  return is_valid ? NULL : json_incref(is_array ? encoded : json_array_get(encoded, 0));
 }
 
-static JsonNode *copy_with_uris(JsonNode *node);
-
-static void copy_member(JsonObject *object, const char *name, JsonNode *member, gpointer copy) {
-  json_object_set_member(copy, name, copy_with_uris(member));
-  g_autofree char *uri_name = g_strconcat(name, "_uri", NULL);
-  JsonNode *encoded = encode_if_invalid(member);
-  if (encoded != NULL)
-    json_object_set_member(copy, uri_name, encoded);
-}
-
-static void copy_element(JsonArray *array, guint index, JsonNode *element, gpointer copy) {
-  json_array_add_element(copy, copy_with_uris(element));
-}
-
-static JsonNode *copy_with_uris(JsonNode *node) {
-  if (JSON_NODE_HOLDS_OBJECT(node)) {
-    g_autoptr(JsonObject) copy = json_object_new();
-    json_object_foreach_member(json_node_get_object(node), copy_member, copy);
-    return json_node_init_object(json_node_alloc(), copy);
+static json_t *copy_as_valid(json_t *value) {
+  json_t *part;
+  if (json_is_object(value)) {
+    json_t *copy = json_object();
+    const char *name;
+    json_object_foreach(value, name, part) {
+      json_object_set_new(copy, name, copy_as_valid(part));
+      g_autofree char *uri_name = g_strconcat(name, "_uri", NULL);
+      json_t *encoded = encode_if_invalid(part);
+      if (encoded != NULL)
+        json_object_set_new(copy, uri_name, encoded);
+    }
+    return copy;
   }
-  if (JSON_NODE_HOLDS_ARRAY(node)) {
-    g_autoptr(JsonArray) copy = json_array_new();
-    json_array_foreach_element(json_node_get_array(node), copy_element, copy);
-    return json_node_init_array(json_node_alloc(), copy);
+  if (json_is_array(value)) {
+    json_t *copy = json_array();
+    for (gsize i = 0; (part = json_array_get(value, i)) != NULL; i++)
+      json_array_append_new(copy, copy_as_valid(part));
+    return copy;
   }
-  return json_node_copy(node);
+  if (!json_is_string(value))
+    return json_incref(value);
+  g_autofree char *valid = g_utf8_make_valid(json_string_value(value), -1);
+  return json_string(valid);
 }
 
-static char *to_valid_text(JsonNode *node, gboolean pretty) {
-  g_autofree char *plain = json_to_string(node, pretty);
-  if (g_utf8_validate(plain, -1, NULL))
-    return g_steal_pointer(&plain);
-  g_autoptr(JsonNode) copy = copy_with_uris(node);
-  g_autofree char *extended = json_to_string(copy, pretty);
-  return g_utf8_make_valid(extended, -1);
+static char *to_valid_text(json_t *value, gboolean pretty) {
+  const gsize flags = pretty ? JSON_INDENT(2) : JSON_COMPACT;
+  char *plain = json_dumps(value, flags); /* This fails for a string that is not valid UTF-8. */
+  if (plain != NULL)
+    return plain;
+  g_autoptr(json_t) copy = copy_as_valid(value);
+  char *extended = json_dumps(copy, flags);
+  if (extended == NULL)
+    g_error("out of memory");
+  return extended;
 }
 
-char *qfs_json_text(JsonNode *node, gboolean pretty) {
-  g_autofree char *json = to_valid_text(node, pretty);
-  /* Escape the control characters that json-glib leaves unescaped. These are U+001F, which is
-   * invalid in a JSON string, and U+0080 to U+009F, which a terminal would interpret. Newlines
-   * are left alone, because they are the only control characters that occur outside strings. */
+char *qfs_json_text(json_t *value, gboolean pretty) {
+  g_autofree char *json = to_valid_text(value, pretty);
+  /* Escape the control characters that Jansson leaves unescaped. These are U+007F to U+009F, which a
+   * terminal would interpret. Newlines are left alone, because they are the only control characters
+   * that occur outside strings. */
   GString *text = g_string_new(NULL);
+  gboolean is_in_string = FALSE, is_escaped = FALSE;
   for (const char *at = json; *at != '\0'; at = g_utf8_next_char(at)) {
     const gunichar c = g_utf8_get_char(at);
+    is_in_string ^= c == '"' && !is_escaped;
+    is_escaped = c == '\\' && !is_escaped;
+    if (pretty && c == ':' && !is_in_string) /* Scripts search status.json for "NAME" : VALUE. */
+      g_string_append_c(text, ' ');
     if (c != '\n' && g_unichar_iscntrl(c))
       g_string_append_printf(text, "\\u%04x", c);
     else

@@ -3,7 +3,7 @@
 #include "measure.h"
 
 #include <curl/curl.h>
-#include <json-glib/json-glib.h>
+#include <jansson.h>
 #include <string.h>
 
 typedef struct {
@@ -86,15 +86,16 @@ static gssize etcd_get(gpointer connection, const char *key, char *buffer, gsize
   g_autofree char *body = g_strdup_printf("{\"key\":\"%s\"}", key64);
   if (!post(etcd, "range", body))
     return -2;
-  g_autoptr(JsonParser) parser = json_parser_new();
-  if (!json_parser_load_from_data(parser, etcd->answer->str, (gssize)etcd->answer->len, NULL))
+  json_t *object = json_loadb(etcd->answer->str, etcd->answer->len, 0, NULL);
+  if (object == NULL)
     return -2;
-  JsonObject *object = json_node_get_object(json_parser_get_root(parser));
-  if (!json_object_has_member(object, "kvs"))
+  const json_t *found = json_array_get(json_object_get(object, "kvs"), 0);
+  const char *text = json_string_value(json_object_get(found, "value"));
+  gsize size = 0;
+  g_autofree guchar *value = text != NULL ? g_base64_decode(text, &size) : NULL;
+  json_decref(object);
+  if (value == NULL)
     return -1;
-  JsonObject *found = json_array_get_object_element(json_object_get_array_member(object, "kvs"), 0);
-  gsize size;
-  g_autofree guchar *value = g_base64_decode(json_object_get_string_member(found, "value"), &size);
   memcpy(buffer, value, MIN(size, space));
   return (gssize)size;
 }

@@ -9,12 +9,11 @@
 #include <string.h>
 
 void cli_warn_outdated_daemon(const CliStore *store) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(store, parser, NULL);
+  g_autoptr(json_t) status = cli_read_status(store, NULL);
   if (status == NULL)
     return;
-  const char *version = json_object_get_string_member_with_default(status, "version", "unknown");
-  const char *build = json_object_get_string_member_with_default(status, "build", "unknown");
+  const char *version = qfs_json_get_text(status, "version", "unknown");
+  const char *build = qfs_json_get_text(status, "build", "unknown");
   g_autofree char *own = qfs_build_id();
   const int order = qfs_compare_versions(version, QFS_VERSION);
   if (order > 0 || (order == 0 && strcmp(build, own) == 0))
@@ -25,8 +24,7 @@ void cli_warn_outdated_daemon(const CliStore *store) {
   g_autofree char *both =
       g_strdup_printf("the daemon runs quorumfs %s (build %s), but this program is %s (build %s)",
                       version, build, QFS_VERSION, own);
-  if (json_object_get_int_member_with_default(status, "schema", 0) !=
-      (gint64)qfs_sqlite_replica_schema())
+  if (qfs_json_get_number(status, "schema", 0) != (gint64)qfs_sqlite_replica_schema())
     cli_fail(CLI_CODE_WARNING,
              "%s, which uses a different store format; to upgrade, see 'Upgrade quorumfs' "
              "in operations.md",

@@ -11,8 +11,9 @@
  */
 #pragma once
 
+#include "fs/util/json_text.h"
+
 #include <glib.h>
-#include <json-glib/json-glib.h>
 
 /* What a command does, as the table in main.c declares it. cli_parse derives the common options
  * from this. */
@@ -37,14 +38,14 @@ extern CliRun cli_run;
 /* ---- Results ---- */
 
 /* Returns a new object with the member "command" and, in a dry run, "dry_run". */
-JsonObject *cli_json_result(void);
+json_t *cli_json_result(void);
 /* Serializes `object` as one newly allocated line of JSON. */
-char *cli_json_line(JsonObject *object);
+char *cli_json_line(json_t *object);
 /* Prints the answer to a query: `result` with --json, and otherwise `text`. The one that is not
  * printed may be NULL. Returns the exit status. */
-int cli_show(JsonObject *result, const char *text);
+int cli_show(json_t *result, const char *text);
 /* Like cli_show, for the confirmation of a change, which --quiet suppresses. */
-int cli_confirm(JsonObject *result, const char *format, ...) G_GNUC_PRINTF(2, 3);
+int cli_confirm(json_t *result, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Writes `text` to standard output, with its control characters masked, and flushes it. */
 gboolean cli_print(const char *text);
 

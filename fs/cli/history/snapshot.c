@@ -8,19 +8,19 @@
 #include <unistd.h>
 
 /* Returns the disk space of all replicas for the member `name` of `object`, which counts one. */
-static gint64 disk_bytes(JsonObject *status, JsonObject *object, const char *name) {
+static gint64 disk_bytes(json_t *status, json_t *object, const char *name) {
   return cli_number(object, name) * cli_number(status, "replicas");
 }
 
-static void add_row(CliTable *table, JsonObject *snapshot) {
-  const char *name = json_object_get_string_member(snapshot, "name"),
-             *expires = json_object_get_string_member_with_default(snapshot, "expires", NULL);
-  g_autofree char *time = cli_local_time(json_object_get_string_member(snapshot, "time")),
+static void add_row(CliTable *table, json_t *snapshot) {
+  const char *name = qfs_json_get_text(snapshot, "name", NULL),
+             *expires = qfs_json_get_text(snapshot, "expires", NULL);
+  g_autofree char *time = cli_local_time(qfs_json_get_text(snapshot, "time", NULL)),
                   *size = cli_size_text(cli_number(snapshot, "disk_bytes")),
                   *word = name != NULL ? qfs_shell_word(name) : NULL,
                   *deadline = expires != NULL ? cli_local_time(expires) : NULL;
   g_autoptr(GString) shown = g_string_new(word != NULL ? word : "(automatic)");
-  if (json_object_get_boolean_member(snapshot, "damaged"))
+  if (json_is_true(json_object_get(snapshot, "damaged")))
     g_string_append(shown, " (damaged)");
   if (deadline != NULL)
     g_string_append_printf(shown, " (expires %s)", deadline);
@@ -28,19 +28,17 @@ static void add_row(CliTable *table, JsonObject *snapshot) {
 }
 
 static int list(const CliHistory *history) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_measured_status(history->store, parser);
+  g_autoptr(json_t) status = cli_read_measured_status(history->store);
   if (status == NULL)
     return cli_history_fail(history, "cannot read the status", EIO);
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  json_t *snapshots = json_object_get(status, "snapshots");
   g_autoptr(CliTable) table = cli_table_new("time|>holds|name");
-  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
-    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
-    json_object_set_int_member(snapshot, "disk_bytes", disk_bytes(status, snapshot, "bytes"));
+  for (guint i = 0; i < qfs_json_length(snapshots); i++) {
+    json_t *snapshot = json_array_get(snapshots, i);
+    qfs_json_set_number(snapshot, "disk_bytes", disk_bytes(status, snapshot, "bytes"));
     /* In the result of `restore`, the member "undo" is a name. */
-    json_object_set_boolean_member(
-        snapshot, "is_undo", json_object_get_boolean_member_with_default(snapshot, "undo", FALSE));
-    json_object_remove_member(snapshot, "undo");
+    qfs_json_set_flag(snapshot, "is_undo", json_is_true(json_object_get(snapshot, "undo")));
+    json_object_del(snapshot, "undo");
     add_row(table, snapshot);
   }
   g_autofree char *rows = cli_table_text(table),
@@ -49,8 +47,8 @@ static int list(const CliHistory *history) {
   if (cli_number(status, "trash_bytes") > 0 && isatty(STDOUT_FILENO))
     g_string_append_printf(
         text, "The trash holds %s more; see 'quorumfs gc --history --dry-run'.\n", trash);
-  g_autoptr(JsonObject) result = cli_json_result();
-  json_object_set_array_member(result, "snapshots", json_array_ref(snapshots));
+  g_autoptr(json_t) result = cli_json_result();
+  json_object_set(result, "snapshots", snapshots);
   return cli_show(result, text->str);
 }
 
@@ -64,15 +62,14 @@ static int check_change(const CliHistory *history, const char *name, gboolean de
   return deletes || errno != ENOENT ? errno : 0;
 }
 
-static int confirm_dry_deletion(const CliHistory *history, const char *name, JsonObject *result) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_measured_status(history->store, parser);
-  JsonObject *snapshot = status != NULL ? cli_history_snapshot(status, name) : NULL;
+static int confirm_dry_deletion(const CliHistory *history, const char *name, json_t *result) {
+  g_autoptr(json_t) status = cli_read_measured_status(history->store);
+  json_t *snapshot = status != NULL ? cli_history_snapshot(status, name) : NULL;
   if (snapshot == NULL)
     return cli_history_fail(history, name, status == NULL ? EIO : ESTALE);
   const gint64 bytes = disk_bytes(status, snapshot, "bytes");
   g_autofree char *word = qfs_shell_word(name), *size = cli_size_text(bytes);
-  json_object_set_int_member(result, "disk_bytes", bytes);
+  qfs_json_set_number(result, "disk_bytes", bytes);
   return cli_confirm(result, "would delete snapshot %s, which holds %s\n", word, size);
 }
 
@@ -91,8 +88,8 @@ static int change(const CliHistory *history, gboolean deletes, const char *name)
   if (error != 0)
     return CLI_FAILED;
   const char *done = deletes ? "deleted" : "created";
-  g_autoptr(JsonObject) result = cli_json_result();
-  json_object_set_string_member(result, done, name);
+  g_autoptr(json_t) result = cli_json_result();
+  qfs_json_set_text(result, done, name);
   if (cli_run.dry_run && deletes)
     return confirm_dry_deletion(history, name, result);
   g_autofree char *word = qfs_shell_word(name);

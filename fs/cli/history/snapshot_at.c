@@ -134,9 +134,8 @@ static gboolean directories_agree(const Inquiry *inquiry, QfsDeleted *top, const
   return TRUE;
 }
 
-static int ask(const CliHistory *history, const char *given, JsonObject *before,
-               JsonObject *after) {
-  g_autoptr(JsonArray) choices = json_array_new();
+static int ask(const CliHistory *history, const char *given, json_t *before, json_t *after) {
+  g_autoptr(json_t) choices = json_array();
   g_autoptr(GString) text = g_string_new(NULL);
   if (after != NULL)
     qfs_timeline_offer(history, cli_history_when(after), cli_history_time(after),
@@ -151,12 +150,12 @@ static int ask(const CliHistory *history, const char *given, JsonObject *before,
 }
 
 /* Returns the first readable snapshot after `snapshot`, or NULL. */
-static JsonObject *snapshot_after(JsonObject *status, JsonObject *snapshot) {
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
-    JsonObject *next = json_array_get_object_element(snapshots, i);
+static json_t *snapshot_after(json_t *status, json_t *snapshot) {
+  json_t *snapshots = json_object_get(status, "snapshots");
+  for (guint i = 0; i < qfs_json_length(snapshots); i++) {
+    json_t *next = json_array_get(snapshots, i);
     if (cli_number(next, "id") > cli_number(snapshot, "id") &&
-        !json_object_get_boolean_member_with_default(next, "damaged", FALSE))
+        !json_is_true(json_object_get(next, "damaged")))
       return next;
   }
   return NULL;
@@ -170,14 +169,13 @@ int qfs_snapshot_at_check(const CliHistory *history, const char *given, const ch
   const gboolean is_age = qfs_snapshot_time_parse(age, now_s, &time_s);
   if (g_str_equal(given, snapshot) || !(is_age || qfs_snapshot_time_parse(given, now_s, &time_s)))
     return CLI_OK;
-  g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *store = cli_history_status(history, parser);
-  JsonObject *before = store != NULL ? cli_history_snapshot(store, snapshot) : NULL;
+  g_autoptr(json_t) store = cli_history_status(history);
+  json_t *before = store != NULL ? cli_history_snapshot(store, snapshot) : NULL;
   if (before == NULL)
     return store != NULL ? cli_history_fail(history, snapshot, ESTALE) : CLI_FAILED;
   if (time_s <= cli_history_time(before) + cli_number(before, "current_for_s"))
     return CLI_OK;
-  JsonObject *after = snapshot_after(store, before);
+  json_t *after = snapshot_after(store, before);
   g_auto(CliFd) from = cli_history_open(history, snapshot),
                 to = cli_history_open(history, after != NULL ? cli_history_when(after) : NULL);
   if (from < 0 || to < 0)

@@ -125,8 +125,7 @@ static gboolean await_recorded_losses(const QfsMount *mount) {
   g_autoptr(CliStore) store = cli_store_at(mount->path);
   const gint64 until_us = g_get_monotonic_time() + RECORDING_TIMEOUT_US;
   for (;; g_usleep(20000)) {
-    g_autoptr(JsonParser) parser = json_parser_new();
-    JsonObject *status = cli_read_status(store, parser, NULL);
+    g_autoptr(json_t) status = cli_read_status(store, NULL);
     if (status == NULL || cli_number(status, "unstored_files") == 0)
       return TRUE;
     if (g_get_monotonic_time() > until_us)
@@ -237,9 +236,9 @@ static int confirm(const QfsMount *mount, const char *options, gboolean is_close
                   *command = is_closed && must_be_named(mount)
                                  ? qfs_remount_command_with(mount, options)
                                  : NULL;
-  g_autoptr(JsonObject) result = cli_json_result();
-  json_object_set_string_member(result, "mountpoint", mount->path);
-  json_object_set_string_member(result, "mount_command", command);
+  g_autoptr(json_t) result = cli_json_result();
+  qfs_json_set_text(result, "mountpoint", mount->path);
+  qfs_json_set_text(result, "mount_command", command);
   return command != NULL
              ? cli_confirm(result, "unmounted %s\nmount again with: %s\n", path, command)
              : cli_confirm(result, "unmounted %s\n", path);

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include <json-glib/json-glib.h>
+#include "fs/util/json_text.h"
 
 typedef enum { TOP_PLAIN, TOP_HEADER, TOP_GOOD, TOP_WARNING, TOP_BAD } TopStyle;
 
@@ -23,7 +23,7 @@ typedef enum { TOP_BY_NUMBER, TOP_BY_LAG, TOP_BY_KEYS, TOP_BY_SIZE, TOP_SORTS } 
 typedef struct {
   /* The previous and the latest contents of status.json. If `previous` is NULL, no rates are
    * shown. */
-  JsonObject *previous, *now;
+  json_t *previous, *now;
   double seconds; /* Time between the reads of `previous` and `now`. */
   const char *mountpoint;
   /* Message shown in place of the store's health when the status may be outdated, or NULL. */

@@ -5,8 +5,7 @@
 #pragma once
 
 #include "cluster/engine.h"
-
-#include <json-glib/json-glib.h>
+#include "fs/util/json_text.h"
 
 /* Appends the use of space and the tables of etcd members and hosts to the status text. */
 void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
@@ -17,5 +16,5 @@ void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
                                  const QfsMultihostStatus *multihost);
 /* Adds the etcd statistics, members and hosts to the JSON object that `json` is currently
  * building. */
-void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
+void control_etcd_add_json(json_t *json, const QfsEtcdConfig *config,
                            const QfsEngineStatus *status);

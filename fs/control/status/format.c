@@ -7,20 +7,24 @@ char *status_size_text(guint64 bytes) {
   return g_utf8_normalize(text, -1, G_NORMALIZE_ALL);
 }
 
-void status_add_number(JsonBuilder *json, const char *name, guint64 number) {
-  json_builder_set_member_name(json, name);
-  json_builder_add_int_value(json, (gint64)MIN(number, (guint64)G_MAXINT64));
+void status_add_number(json_t *json, const char *name, guint64 number) {
+  qfs_json_set_number(json, name, (gint64)MIN(number, (guint64)G_MAXINT64));
 }
 
-void status_add_flag(JsonBuilder *json, const char *name, gboolean value) {
-  json_builder_set_member_name(json, name);
-  json_builder_add_boolean_value(json, value != FALSE);
+json_t *status_add_array(json_t *json, const char *name) {
+  json_t *array = json_array();
+  json_object_set_new(json, name, array);
+  return array;
 }
 
-void status_add_text(JsonBuilder *json, const char *name, const char *text) {
-  json_builder_set_member_name(json, name);
-  if (text == NULL)
-    json_builder_add_null_value(json);
-  else
-    json_builder_add_string_value(json, text);
+json_t *status_add_object(json_t *json, const char *name) {
+  json_t *object = json_object();
+  json_object_set_new(json, name, object);
+  return object;
+}
+
+json_t *status_append_object(json_t *array) {
+  json_t *object = json_object();
+  json_array_append_new(array, object);
+  return object;
 }

@@ -1,11 +1,11 @@
 /* Tests that the control files below .quorumfs behave as fs/control/control.h specifies. The
  * tests use a fake engine that only records requests. */
 #include "fs/control/control.h"
+#include "fs/util/json_text.h"
 #include "fs/util/log.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <json-glib/json-glib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -316,25 +316,23 @@ static void test_status_needs_no_store_request(Fixture *fixture, gconstpointer d
   g_assert_true(strncmp(tail, text + 10, 5) == 0 && strlen(tail) == 5);
   g_assert_cmpstr(beyond, ==, "");
   qfs_control_close(file);
-  g_autoptr(JsonParser) parser = json_parser_new();
-  g_assert_true(json_parser_load_from_data(parser, text, -1, NULL));
-  JsonObject *object = json_node_get_object(json_parser_get_root(parser));
-  g_assert_cmpint(json_object_get_int_member(object, "nodes"), ==, 5);
-  g_assert_cmpint(json_object_get_int_member(object, "non_durable_versions"), ==, 4);
-  g_assert_cmpint(json_object_get_int_member(object, "pid"), ==, getpid());
-  JsonArray *nodes = json_object_get_array_member(object, "node");
-  g_assert_cmpuint(json_array_get_length(nodes), ==, 5);
-  JsonObject *second = json_array_get_object_element(nodes, 1);
-  g_assert_cmpstr(json_object_get_string_member(second, "state"), ==, "catching-up");
-  g_assert_cmpint(json_object_get_int_member(second, "progress_percent"), ==, 41);
-  g_assert_cmpint(json_object_get_int_member(second, "keys_copied"), ==, 50);
-  g_assert_cmpint(json_object_get_int_member(second, "keys_to_copy"), ==, 90);
+  g_autoptr(json_t) object = json_loads(text, 0, NULL);
+  g_assert_nonnull(object);
+  g_assert_cmpint(qfs_json_get_number(object, "nodes", 0), ==, 5);
+  g_assert_cmpint(qfs_json_get_number(object, "non_durable_versions", 0), ==, 4);
+  g_assert_cmpint(qfs_json_get_number(object, "pid", 0), ==, getpid());
+  json_t *nodes = json_object_get(object, "node");
+  g_assert_cmpuint(qfs_json_length(nodes), ==, 5);
+  json_t *second = json_array_get(nodes, 1);
+  g_assert_cmpstr(qfs_json_get_text(second, "state", NULL), ==, "catching-up");
+  g_assert_cmpint(qfs_json_get_number(second, "progress_percent", 0), ==, 41);
+  g_assert_cmpint(qfs_json_get_number(second, "keys_copied", 0), ==, 50);
+  g_assert_cmpint(qfs_json_get_number(second, "keys_to_copy", 0), ==, 90);
   /* The remaining time of this node is unknown. */
-  g_assert_false(json_object_has_member(second, "seconds_left"));
-  g_assert_true(json_object_has_member(second, "disk_free_bytes"));
+  g_assert_false(qfs_json_has(second, "seconds_left"));
+  g_assert_true(qfs_json_has(second, "disk_free_bytes"));
   /* The free disk space of a failed node is unknown. */
-  g_assert_true(
-      json_object_get_null_member(json_array_get_object_element(nodes, 2), "disk_free_bytes"));
+  g_assert_true(json_is_null(json_object_get(json_array_get(nodes, 2), "disk_free_bytes")));
   QfsControlFile *table = open_root(fixture, "status", O_RDONLY);
   g_autofree char *human = read_text(table, 0, 100000, NULL);
   g_assert_nonnull(strstr(human, "catching-up 41%"));

@@ -8,10 +8,10 @@
 /* Renders an 80-column frame from two JSON readings that are `seconds` apart. Returns its text
  * with runs of spaces collapsed. */
 static char *frame(const char *previous, const char *now, double seconds, TopSort sort) {
-  g_autoptr(JsonNode) before = json_from_string(previous, NULL), node = json_from_string(now, NULL);
+  g_autoptr(json_t) before = json_loads(previous, 0, NULL), node = json_loads(now, 0, NULL);
   g_assert_true(before != NULL && node != NULL);
-  const TopView view = {.previous = json_node_get_object(before),
-                        .now = json_node_get_object(node),
+  const TopView view = {.previous = before,
+                        .now = node,
                         .seconds = seconds,
                         .mountpoint = "/mnt/kv",
                         .sort = sort,
