@@ -505,8 +505,11 @@ char *qfs_options_help(void) {
   append_settings(out, TRUE);
   g_string_append(out, "\nOptions for this mount only:\n");
   append_options(out, FALSE, FALSE);
-  append_entry(out, "allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...",
+  append_entry(out, "allow_other, allow_root, ro, noexec, nosuid, nodev, fsname=NAME, ...",
                "as for any FUSE filesystem", NULL);
+  append_entry(out, "noatime, relatime",
+               "whether reads set access times; a new store saves its choice, by default noatime",
+               NULL);
   append_entry(out, "debug", "log a trace of requests, messages and transitions", NULL);
   append_entry(out, "allow_suid, allow_dev",
                "let set-user-ID bits or device files take effect; engine=etcd refuses allow_suid",

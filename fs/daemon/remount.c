@@ -93,6 +93,9 @@ static gboolean is_given(const QfsOptions *options, const char *others, const ch
   QfsSetting setting;
   if (qfs_options_find_setting(name, &setting))
     return options->settings.is_set[setting];
+  /* The store's default may take the place of these two. */
+  if (strcmp(name, "noatime") == 0 || strcmp(name, "relatime") == 0)
+    return qfs_options_has_fuse(options, "noatime") == (strcmp(name, "noatime") == 0);
   g_autofree char *pattern = g_strdup_printf("(^|,)%s($|[,=])", name);
   return g_regex_match_simple(pattern, others, G_REGEX_RAW, 0);
 }

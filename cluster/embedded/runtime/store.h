@@ -46,6 +46,8 @@ QfsStore *qfs_store_open(const QfsEngineConfig *config, GError **error);
 
 /* Returns TRUE if qfs_store_open created the store. */
 gboolean qfs_store_is_new(const QfsStore *store);
+/* Returns the value of QfsEngineConfig.noatime with which the store was created. */
+gboolean qfs_store_is_noatime(const QfsStore *store);
 /* Returns TRUE if this mount requests a different number of nodes or replicas than the previous
  * mount did. The result is FALSE once qfs_store_ready has saved the new numbers. */
 gboolean qfs_store_is_resized(const QfsStore *store);

@@ -128,6 +128,8 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
   QfsStoreConf conf = {0};
   g_autofree char *uuid = g_key_file_get_string(file, GROUP, "uuid", NULL);
   g_autofree char *state = g_key_file_get_string(file, GROUP, "state", NULL);
+  g_autofree char *atime = g_key_file_get_string(file, GROUP, "atime", NULL);
+  conf.noatime = g_strcmp0(atime, "noatime") == 0;
   conf.nodes = read_number(file, "nodes", QFS_NODES_MAX);
   conf.replicas = read_number(file, "replicas", conf.nodes);
   if (format == 0 || uuid == NULL || !g_uuid_string_is_valid(uuid) || conf.replicas == 0) {
@@ -184,6 +186,10 @@ static const char *find_fault(const char *group, const char *key, const char *va
     return "is in a group other than [" GROUP "] and [" SETTINGS_GROUP "]";
   if (qfs_setting_find(key, &setting))
     return in_settings ? NULL : "belongs in the group [" SETTINGS_GROUP "]";
+  if (in_store && strcmp(key, "atime") == 0)
+    return strcmp(value, "noatime") == 0 || strcmp(value, "relatime") == 0
+               ? NULL
+               : "has a value other than noatime and relatime";
   if (g_strv_contains(in_store ? numbers : settings_numbers, key))
     return g_ascii_string_to_unsigned(value, 10, 0, G_MAXUINT64, NULL, NULL)
                ? NULL
@@ -300,6 +306,7 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
   g_key_file_set_uint64(file, GROUP, "nodes", conf->nodes);
   g_key_file_set_uint64(file, GROUP, "replicas", conf->replicas);
   g_key_file_set_string(file, GROUP, "state", conf->creating ? "creating" : "ready");
+  g_key_file_set_string(file, GROUP, "atime", conf->noatime ? "noatime" : "relatime");
   if (conf->places > conf->nodes)
     g_key_file_set_uint64(file, GROUP, "places", conf->places);
   if (conf->evicted_nodes != 0) {

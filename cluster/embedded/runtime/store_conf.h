@@ -10,6 +10,7 @@
  *   replicas=3                 number of replicas per key last requested
  *   places=7                   number of nodes that may hold data, if more than `nodes`
  *   state=creating | ready     `creating`: no write was acknowledged, so it may be recreated
+ *   atime=noatime | relatime   default of the store's mounts; relatime if the line is absent
  *   directory=/srv/kv          real path of the store when this file was written
  *   identity=8:1 1234 17000.5  device, inode and creation time of that directory
  *   given_up=7                 evicted nodes (bit i-1 is node i) with which data may have
@@ -55,6 +56,7 @@ typedef struct {
   guint nodes, replicas;
   guint places; /* Number of nodes that may hold data. Never less than `nodes`. */
   gboolean creating;
+  gboolean noatime;
   /* Nodes whose eviction may have lost data, or 0 if there are none or the operator has
    * dismissed the warning. */
   QfsNodeSet evicted_nodes;

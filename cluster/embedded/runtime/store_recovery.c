@@ -110,6 +110,7 @@ typedef struct {
   /* Numbers of nodes and replicas from the last copy of store.conf that was read, or 0 if none
    * was. */
   guint nodes, replicas;
+  gboolean noatime; /* All the copies that were read say so. */
   /* The warning about possible data loss, as in QfsStoreConf, from all copies together. */
   QfsNodeSet evicted_nodes;
   gint64 evicted_ms;
@@ -146,6 +147,7 @@ static gboolean is_below(const char *path, const char *dir) {
 }
 
 static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy) {
+  places->noatime = copy->noatime && (places->noatime || places->nodes == 0);
   places->nodes = copy->nodes;
   places->replicas = copy->replicas;
   places->evicted_nodes |= copy->evicted_nodes;
@@ -293,6 +295,7 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, const char 
   *out = (QfsStoreConf){
       .nodes = view->nodes, .replicas = view->replicas, .places = MAX(view->nodes, survey.places)};
   g_strlcpy(out->uuid, view->store, sizeof out->uuid);
+  out->noatime = places.noatime;
   out->evicted_nodes = places.evicted_nodes;
   out->evicted_ms = places.evicted_ms;
   out->is_moved = places.moved_from != NULL;

@@ -9,6 +9,7 @@
 #include "storage/os/plain_file.h"
 
 #include <signal.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -125,7 +126,11 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
     return;
   }
   g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
-  target->options = g_strconcat(inherited, ",", given, NULL);
+  /* Programs that delete unused files rely on the access times of a store that keeps them. */
+  struct statvfs st;
+  const gboolean has_atimes =
+      fstatvfs(source->mounted->root, &st) == 0 && (st.f_flag & ST_NOATIME) == 0;
+  target->options = g_strconcat(inherited, has_atimes ? ",relatime," : ",", given, NULL);
 }
 
 /* Returns the allocated options with which the store is mounted. A dry run must neither change nor

@@ -5,7 +5,7 @@
 request_timeout_ms=30000
 cd "$work" || exit 1
 
-mount_store nodes=3,replicas=3 && mount_witness || exit 1
+mount_store nodes=3,replicas=3,relatime && mount_witness || exit 1
 utime() { # PATH ATIME_NS MTIME_NS
   python3 -c 'import os, sys; os.utime(sys.argv[1], ns=(int(sys.argv[2]), int(sys.argv[3])))' "$@"
 }

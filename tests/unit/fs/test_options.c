@@ -167,7 +167,7 @@ static void test_last_atime_option_wins(void) {
   g_autofree char *saved = qfs_options_others(on);
   g_assert_false(qfs_options_has_fuse(on, "noatime"));
   g_assert_false(on->nodiratime);
-  g_assert_cmpstr(saved, ==, "");
+  g_assert_cmpstr(saved, ==, "relatime");
   g_autoptr(QfsOptions) off = parse("atime,diratime,noatime,nodiratime");
   g_assert_true(qfs_options_has_fuse(off, "noatime"));
   g_assert_true(off->nodiratime);
