@@ -24,7 +24,7 @@ OPEN_FLAGS = os.O_WRONLY | os.O_TRUNC, os.O_WRONLY | os.O_APPEND, os.O_RDWR, os.
 
 @contextlib.contextmanager
 def large_tree():
-    with new_store("overwrite_wait=1ms", "snapshot_interval=1h", "tombstone_grace=0") as (mount,):
+    with new_store("snapshot_interval=1h", "tombstone_grace=0") as (mount,):
         (mount.path / "large").mkdir()
         for number in range(SIBLINGS):
             (mount.path / "large" / str(number)).mkdir()
@@ -63,7 +63,7 @@ class Plans(Trial):
         def file():
             return existing(os.path.isfile)
 
-        has_links, has_open_files = chance.random() < 0.5, chance.random() < 0.5
+        has_links, has_open_files = chance.random() < 0.6, chance.random() < 0.4
 
         def change():
             return weighted(chance, [
@@ -72,6 +72,7 @@ class Plans(Trial):
                 (2, "mkdir", chance.choice(DIRECTORIES[1:])),
                 (2, "remove", existing()),
                 (3, "rename", existing(), name()),
+                (2, "displace", existing(os.path.isdir), chance.choice("gh")),
                 (1, "chmod", existing(), chance.choice((0o700, 0o750, 0o755))),
                 (1, "set_attribute", existing(), chance.randrange(3)),
                 (1, "touch", existing(), chance.randrange(3)),
@@ -88,9 +89,12 @@ class Plans(Trial):
 
         yield ("begin",)
         yield from (("mkdir", directory) for directory in DIRECTORIES[1:])
-        yield from (change() for _ in range(20))
+        yield from (change() for _ in range(12))
+        yield from (("link", file(), chance.choice(DIRECTORIES) + link) for link in "lmn" if has_links)
         yield ("snapshot",)
-        yield from (change() for _ in range(chance.randint(1, 10)))
+        yield from (change() for _ in range(chance.randint(1, 6)))
+        if has_open_files:  # The store learns of a truncation only after `overwrite_wait`.
+            yield "open", file(), os.O_WRONLY | os.O_TRUNC
 
     def perform(self, name, *arguments):
         if name in ("begin", "snapshot", "collect"):
@@ -132,6 +136,10 @@ class Plans(Trial):
 
     def rename(self, name, other):
         os.rename(self.small / name, self.small / other)
+
+    def displace(self, name, other):
+        self.rename(name, other)
+        self.symlink(name)
 
     def chmod(self, name, mode):
         os.chmod(self.small / name, mode)
