@@ -142,7 +142,7 @@ def main():
             sys.exit("run.sh: quorumfs itself did not start")
         progress = Progress(sum(given.rounds * len([p for p in case.peers if p in running]) for case in wanted) or 1)
         for case in wanted:
-            if case.options:
+            if case.own_stores:
                 results = run_case_on_new_stores(given, work, case, progress, problems)
             else:
                 results = run_case(given.build, running, case, given.rounds, progress, problems)

@@ -25,7 +25,8 @@ class Case:
     random: bool = False  # choose keys at random instead of in order
     cold: bool = False  # the kernel's caches are dropped before each measurement
     figure: str = "median_us"
-    options: str = ""  # mount options of quorumfs; such a case gets new stores of its own
+    own_stores: bool = False  # the case gets new stores, so that its keys and options affect no other case
+    options: str = ""  # mount options of quorumfs in those stores
 
 
 SIZES = {"16 B": 16, "1 KiB": 1024, "64 KiB": 65536, "1 MiB": 1 << 20}
@@ -49,11 +50,23 @@ def latency_cases():
             seconds=1,
             random=True,
             options=",inode_cache=2000,noatime",
+            own_stores=True,
         ),
         Case("missing", "get of a missing key", "missing", ALL),
         Case("stat", "stat", "stat", FILES),
         Case("pread", "pread, open file", "pread", FILES),
-        Case("put", "put over a value", "put", without(ALL, "Redis always")),
+        # Each of these puts replaces a row in SQLite and leaves a trash entry. With 100 keys, few do.
+        Case(
+            "put-many",
+            "put over one of 16,000 keys, mean",
+            "put",
+            without(ALL, "Redis always", "minimal FUSE", "GlusterFS"),
+            keys=16000,
+            seconds=2,
+            figure="mean_us",
+            own_stores=True,
+        ),
+        Case("put", "put, 100 hot keys (best case)", "put", without(ALL, "Redis always")),
         Case("put-new", "put of a new key", "put-new", without(ALL, "Redis always", "minimal FUSE")),
         Case("put-durable", "put and fsync", "put-durable", without(ALL, "Redis everysec", "minimal FUSE")),
         Case("append", "append", "append", without(ALL, "Redis always", "etcd", "minimal FUSE"), keys=1),

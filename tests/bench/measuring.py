@@ -48,6 +48,7 @@ def measure(build, peer, case, operation=None, tag=""):
         raise RuntimeError(f"{case.id} of {peer.name}: {done.stderr.strip()[-300:] or done.stdout.strip()}")
     result = json.loads(done.stdout)
     result["per_second"] = result["ops"] / result["seconds"]
+    result["mean_us"] = 1e6 * case.clients * result["seconds"] / max(result["ops"], 1)  # A fill counts none.
     return result
 
 
