@@ -44,9 +44,9 @@ module,module-etcd    libprotobuf-c-dev    has_library libprotobuf-c 1.4
 module,module-etcd    protobuf-c-compiler  has_command protoc-c
 module,module-etcd    glib-networking      has_gio_tls
 default      acl                  has_command setfacl
-default      attr                 has_command getfattr
+default,bench attr                 has_command getfattr
 default      jq                   has_command jq
-default      procps               has_command ps
+default,bench procps               has_command ps
 default      sqlite3              has_command sqlite3
 full         bats                 has_command bats
 full,kernel  cpio                 has_command cpio
@@ -59,8 +59,8 @@ full         patch                has_command patch
 full         prometheus           has_command promtool
 full         python3-lmdb         has_python_module lmdb
 full         python3-pytest       has_command pytest-3
-full         python3-xxhash       has_python_module xxhash
-full         python3-zstandard    has_python_module zstandard
+full,bench   python3-xxhash       has_python_module xxhash
+full,bench   python3-zstandard    has_python_module zstandard
 full         restic               has_command restic
 full,bench   rsync                has_command rsync
 full,bench   strace               has_command strace
@@ -96,6 +96,7 @@ kernel       qemu-system-x86      has_command qemu-system-x86_64
 kernel       xz-utils             has_command xz
 bench        glusterfs-server     has_command glusterd
 bench        gnuplot-nox          has_command gnuplot
+bench        inotify-tools        has_command inotifywait
 bench        libhiredis-dev       has_library hiredis 0
 bench        redis-server         has_command redis-server
 coverage     gcovr                has_command gcovr"

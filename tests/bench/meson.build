@@ -17,6 +17,7 @@ if has_etcd
   executable('measure', measure_src, etcd_rpc_code[1], c_args: measure_args, include_directories: root_inc,
     dependencies: [cluster_dep, sqlite_dep, json_dep, hiredis_dep, curl_dep, etcd_libraries], link_with: etcd_lib)
 endif
+executable('access', 'access.c', dependencies: glib_dep)
 executable('minimal_fuse', 'minimal_fuse.c', dependencies: [fuse_dep, glib_dep])
 shared_module('lock_times', 'lock_times.c', name_prefix: '', dependencies: [glib_dep, cc.find_library('dl', required: false)])
 shared_module('slow_disk', 'slow_disk.c', name_prefix: '')

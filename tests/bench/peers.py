@@ -49,13 +49,20 @@ def free_port():
         return listener.getsockname()[1]
 
 
+def build_passthrough(program):
+    if not os.path.exists(EXAMPLE):
+        raise Unavailable(f"{EXAMPLE} is not there (it comes with libfuse3-dev)")
+    flags = run("pkg-config", "--cflags", "--libs", "fuse3").split()
+    run("cc", "-O2", "-o", program, EXAMPLE, *flags)
+
+
 class Peer:
     mount = None
     pid = None  # The process whose memory and CPU time are reported for this peer.
 
     def __init__(self, work, build):
         self.dir, self.build, self.processes = os.path.join(work, re.sub(r"\W+", "-", self.name)), build, []
-        os.makedirs(self.dir)
+        os.makedirs(self.dir, exist_ok=True)
 
     def is_busy(self):
         """Returns true if the peer is known to have background work left."""
@@ -140,10 +147,7 @@ class Passthrough(Mounted):
     name = "passthrough_ll"
 
     def start(self):
-        if not os.path.exists(EXAMPLE):
-            raise Unavailable(f"{EXAMPLE} is not there (it comes with libfuse3-dev)")
-        flags = run("pkg-config", "--cflags", "--libs", "fuse3").split()
-        run("cc", "-O2", "-o", self.path("passthrough_ll"), EXAMPLE, *flags)
+        build_passthrough(self.path("passthrough_ll"))
         os.makedirs(self.path("source"))
         self.mounted(
             self.path("passthrough_ll"), "-f", "-o", "allow_other,source=" + self.path("source"), self.path("mnt")
@@ -243,10 +247,12 @@ class Etcd(Peer):
     """An etcd cluster of three members on the loopback interface, accessed through etcd's HTTP gateway."""
 
     name = "etcd"
+    members = 3
+    flags = []
 
     def start(self):
         need("etcd", "etcdctl")
-        ports = [(free_port(), free_port()) for _ in range(3)]
+        ports = [(free_port(), free_port()) for _ in range(self.members)]
         cluster = ",".join(f"m{i}=http://127.0.0.1:{peer}" for i, (_, peer) in enumerate(ports))
         for i, (client, peer) in enumerate(ports):
             self.spawn(
@@ -269,6 +275,7 @@ class Etcd(Peer):
                 cluster,
                 "--max-request-bytes",
                 "8388608",
+                *self.flags,
             )
         environment = dict(os.environ, ETCDCTL_API="3")
         wait_for(

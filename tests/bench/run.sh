@@ -3,6 +3,7 @@
 # benchmark:
 #
 #   (none)   compares quorumfs with other stores (bench.py)
+#   features measures every command and kind of file access on both engines (features.py)
 #   scale    measures how the costs grow with the size of the store (scale.py)
 #   etcd     measures the etcd engine (multihost.py)
 #   everyday measures tar, git and databases (everyday.py)
@@ -16,6 +17,7 @@ top=$(cd -- "$here/../.." && pwd)
 build=${QUORUMFS_BUILD_DIR:-$top/build}
 program=bench.py
 case ${1-} in
+features) program=features.py && shift ;;
 scale) program=scale.py && shift ;;
 clients) program=clients.py && shift ;;
 everyday) program=everyday.py && shift ;;

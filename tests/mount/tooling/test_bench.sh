@@ -49,5 +49,19 @@ output=$(bench clients.py --rounds 1 --seconds 0.02)
 is $? 0 "clients.py runs: $(tail -n 1 <<<"$output")"
 is "$(awk '/^put of 1,024 B, [0-9]+ clients / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 \
   "clients.py reports how long both locks are held"
+features() { bench features.py --engine embedded --scale 0.01 "$@"; }
+output=$(QUORUMFS=$QUORUMFS features --only get-large --worst-first)
+is $? 0 "features.py runs: $(tail -n 1 <<<"$output")"
+has "$output" "× before" "features.py measures the build in \$QUORUMFS too"
+ratios=$(awk '$1 == "get-large" && $NF > 0 { print $NF }' <<<"$output")
+is "$(wc -l <<<"$ratios") $ratios" "2 $(sort -rn <<<"$ratios")" "features.py lists both sizes, the worse one first"
+printf '#!/bin/sh\n[ "$1" = get ] || exec "%s" "$@"\n' "$QUORUMFS" >"$work/silent"
+chmod +x "$work/silent"
+output=$(features --only get --size usual --before "$work/silent")
+is "$? $(grep -c '^get ' <<<"$output")" "1 0" "features.py gives no figure for a get that prints nothing"
+has "$output" "failed: get, embedded, size 20: before:" "features.py names the row and the build that failed"
+output=$(features --only nothing)
+is $? 2 "features.py refuses an unknown row"
+has "$output" "no such row" "features.py says that the row is unknown"
 passes "the benchmarks leave nothing mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
 finish
