@@ -143,6 +143,20 @@ typedef enum {
   QFS_OVERWRITE_HOLD_WRITE
 } QfsOverwriteHold;
 
+/* The subsets of an inode's handles that requests search (handle_groups.h). */
+typedef enum {
+  QFS_GROUP_WRITERS,        /* Every kind but QFS_HANDLE_READER. */
+  QFS_GROUP_MAPPERS,        /* QFS_HANDLE_BOTH, which alone can have a writable shared mapping. */
+  QFS_GROUP_DIRECT_WRITERS, /* The writers that bypass the page cache. */
+  QFS_GROUP_DIRECT_READERS, /* The readers that bypass it, and so may keep a version. */
+  QFS_GROUP_DEFERRING,      /* The truncation is pending, is being committed or has failed. */
+  QFS_GROUP_TRUNCATED,      /* The state is QFS_WRITER_TRUNCATED. */
+  QFS_GROUP_READ_HOLDS,
+  QFS_GROUP_WRITE_HOLDS, /* This includes QFS_OVERWRITE_HOLD_CREATE. */
+  QFS_GROUP_OPENING,     /* `truncates`, `is_opening` or `awaits_check` is set. */
+  QFS_HANDLE_GROUPS
+} QfsHandleGroup;
+
 typedef struct QfsAppends QfsAppends;
 typedef struct QfsLastWrite QfsLastWrite;
 typedef struct QfsPositions QfsPositions;
@@ -184,6 +198,7 @@ struct QfsHandle {
   gboolean caches_text; /* No other text has been open in this inode since the handle was opened. */
   guint refs;           /* Number of references from the kernel and from calls. */
   GList link;           /* Link in inode->handles until the handle is closed. */
+  GList group_links[QFS_HANDLE_GROUPS]; /* The data of a link is NULL outside its group. */
 
   QfsTruncation truncation;
   gboolean wrote_at_end; /* TRUE once a write has reached the end of the file. */

@@ -1,5 +1,6 @@
 /* page_rescue.c - writes refused pages once more, or stores that they are missing. See page_rescue.h. */
 #include "fs/open_files/page_rescue.h"
+#include "fs/inode/handle_groups.h"
 #include "fs/inode/page_cache.h"
 #include "fs/inode/path.h"
 #include "fs/inode/refused_pages.h"
@@ -27,8 +28,7 @@ typedef struct {
 } Rescue;
 
 static gboolean has_open_mapper_locked(const QfsInode *inode) {
-  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data;
+  QFS_FOR_EACH_HANDLE (handle, inode, QFS_GROUP_MAPPERS) {
     if (handle->kind == QFS_HANDLE_BOTH && !handle->closed)
       return TRUE;
   }
