@@ -24,9 +24,8 @@ gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint n
 
 GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guint node) {
   GPtrArray *ready = NULL;
-  /* Stop at the first record that must wait. This function runs after each reply and each check
-   * reads all prerequisites, so checking every record would take cubic time for many versions of
-   * one key. */
+  /* Stop at the first record that must wait. This function runs after each reply, so checking
+   * every record would take quadratic time for many versions of one key. */
   while (deferred->len > 0 && !must_wait(c, node, deferred->pdata[0])) {
     if (ready == NULL)
       ready = qfs_records_new();

@@ -14,8 +14,10 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
 /* Returns the nodes that still lack a chunk of the large value `id` that was written before
  * sequence number `seq`. */
 QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq);
-/* Returns TRUE if a node may have to store `first` before it receives `write`. `first` is a
- * write of chunks, of a transaction intent or of a historical version. */
-gboolean qfs_write_waits_for(const QfsReplicatedWrite *write, const QfsReplicatedWrite *first);
+/* Returns the incomplete writes (borrowed) that may have waited until `nodes` had stored `first`,
+ * oldest first and perhaps with repetitions. `first` is an incomplete write of chunks, of a
+ * transaction intent or of a historical version. A write that also waits for a later intent or
+ * historical version is left to that one's reply. The caller frees the array. */
+GPtrArray *qfs_write_dependents(const QfsReplicatedWrite *first, QfsNodeSet nodes);
 /* Returns TRUE if some record in the write refers to the large value `id`. */
 gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id);

@@ -49,6 +49,31 @@ static void test_intent_is_stored_before_its_records(void) {
   harness_free(harness);
 }
 
+static void test_many_renames_are_resent(void) {
+  /* One file is replaced many times between two syncs, and then one of its replicas fails. The
+   * node that stands in must get the whole series, and each intent only once. A commit is sent
+   * again after each view change. */
+  enum { RENAMES = 300 };
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *from = harness_key_with_next(harness, "from", NODES(1, 2, 3), 1, 4),
+                  *to = harness_key_with_next(harness, "to", NODES(1, 2, 3), 1, 4);
+  char value[16];
+  harness_drop_requests(harness, 5, HARNESS_TYPE(SYNC));
+  for (guint i = 0; i < RENAMES; i++) {
+    g_snprintf(value, sizeof value, "%u", i);
+    g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
+    g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  }
+  harness_make_unavailable(harness, 1);
+  harness_drop_requests(harness, 5, 0);
+  harness_wait_idle(harness, NODES(2, 3, 4, 5));
+  g_assert_cmpuint(harness->sent[4][QFS_MESSAGE_INTENT], ==, RENAMES);
+  g_assert_cmpuint(harness->sent[4][QFS_MESSAGE_COMMIT], <=, 2 * RENAMES);
+  g_assert_true(has_row(harness, 4, to, QFS_KIND_VALUE));
+  harness_assert_value(harness, to, value);
+  harness_free(harness);
+}
+
 static void test_later_write_waits_for_the_intent(void) {
   /* Node 3 misses the removal of a hard link, and a new file is then written under that name.
    * Only node 3 keeps its unsynced data in a power failure. The old file's link count must still
@@ -585,6 +610,7 @@ void add_transactions_scenarios(void) {
               test_missed_intent_removal_is_retried);
   harness_add("/transactions/intent-is-stored-before-its-records",
               test_intent_is_stored_before_its_records);
+  harness_add("/transactions/many-renames-are-resent", test_many_renames_are_resent);
   harness_add("/transactions/later-write-waits-for-the-intent",
               test_later_write_waits_for_the_intent);
   harness_add("/transactions/refused-transaction-keeps-in-flight-append",

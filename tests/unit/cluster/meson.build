@@ -5,8 +5,8 @@ further_sources = {
 }
 names = [
   'allowed', 'chunk_survey', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread', 'etcd_formats',
-  'evict', 'hybrid_clock', 'layout', 'link_faults', 'linked', 'node', 'partial_starts', 'placement', 'repair',
-  'restarts', 'starts', 'store', 'units']
+  'evict', 'hybrid_clock', 'key_queue', 'layout', 'link_faults', 'linked', 'node', 'partial_starts', 'placement',
+  'repair', 'restarts', 'starts', 'store', 'units']
 foreach name : names
   unit_programs += {name: executable('test_' + name, 'test_' + name + '.c', further_sources.get(name, []), dependencies: cluster_dep)}
 endforeach
