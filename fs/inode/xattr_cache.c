@@ -1,15 +1,16 @@
 /* xattr_cache.c - drops large lists of extended attributes from inodes. */
 #include "fs/inode/xattr_cache.h"
 #include "fs/inode/inode_private.h"
-#include "fs/util/acl.h"
+#include "storage/record/acl.h"
 #include "storage/record/xattrs.h"
 
 #include <string.h>
 
 #define MARKER "!partial"
 
-static const char *const essential[] = {QFS_XATTR_DEADLINE, QFS_XATTR_MISSING, QFS_XATTR_CAPABILITY,
-                                        QFS_ACL_ACCESS,     QFS_ACL_DEFAULT,   NULL};
+static const char *const essential[] = {QFS_XATTR_DEADLINE,   QFS_XATTR_MISSING,
+                                        QFS_XATTR_CAPABILITY, QFS_XATTR_ACCESS_ACL,
+                                        QFS_ACL_DEFAULT,      NULL};
 
 /* --- Partial lists --- */
 

@@ -1,8 +1,8 @@
 /* fuzz_acl.c - fuzzes the parsers for extended attribute lists and access control lists, which
  * may come from a replica or from a user. */
 #include "fs/inode/access.h"
-#include "fs/util/acl.h"
 #include "fuzz.h"
+#include "storage/record/acl.h"
 #include "storage/record/xattrs.h"
 
 static gboolean is_member(gid_t gid, gconstpointer user_data) {
@@ -35,7 +35,7 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   /* A malformed attribute list must be readable up to the point where it becomes invalid. */
   g_autoptr(GByteArray) names = qfs_xattrs_names(list, mode & 1);
   g_assert_true(names->len == 0 || names->data[names->len - 1] == '\0');
-  static const char *const lists[] = {QFS_ACL_ACCESS, QFS_ACL_DEFAULT, "user.x"};
+  static const char *const lists[] = {QFS_XATTR_ACCESS_ACL, QFS_ACL_DEFAULT, "user.x"};
   for (gsize i = 0; i < G_N_ELEMENTS(lists); i++) {
     const guint8 *found = qfs_xattrs_find(list, lists[i], &found_len);
     if (found != NULL)

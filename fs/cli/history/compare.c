@@ -1,9 +1,9 @@
 /* compare.c - compares the content and the attributes of two files. See compare.h. */
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/history.h"
-#include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
 #include "storage/os/process.h"
+#include "storage/record/acl.h"
 #include "storage/record/expiry.h"
 #include "storage/record/xattrs.h"
 
@@ -180,7 +180,7 @@ static gboolean is_same_directory(const QfsVersion *from, const QfsVersion *to) 
 static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
   struct stat st;
   g_autofree char *path = qfs_descriptor_path(dir);
-  const gssize len = getxattr(path, QFS_ACL_ACCESS, acl, QFS_XATTR_VALUE_MAX);
+  const gssize len = getxattr(path, QFS_XATTR_ACCESS_ACL, acl, QFS_XATTR_VALUE_MAX);
   if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) || fstat(dir, &st) != 0)
     return FALSE;
   *out = (QfsProtection){st.st_uid, st.st_gid, st.st_mode, acl, (gsize)MAX(len, 0)};

@@ -2,9 +2,9 @@
 #include "fs/cli/history/copy_file.h"
 
 #include "fs/cli/history/history.h"
-#include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
 #include "storage/os/process.h"
+#include "storage/record/acl.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -40,7 +40,7 @@ static int copy_xattrs(const char *from, const char *to, gboolean *out_has_acl) 
   const gssize len = listxattr(from, names, sizeof names);
   int error = error_of(len);
   for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1)
-    if (strcmp(name, QFS_ACL_ACCESS) == 0)
+    if (strcmp(name, QFS_XATTR_ACCESS_ACL) == 0)
       *out_has_acl = TRUE;
     else
       error = copy_xattr(from, to, name);
@@ -85,7 +85,7 @@ static int remove_acl(const char *path, const char *name) {
 static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
   g_autofree char *source = qfs_descriptor_path(from->fd), *path = qfs_descriptor_path(to);
   mode_t mode = from->st.st_mode & 07777;
-  int owner_error = has_mode ? 0 : remove_acl(path, QFS_ACL_ACCESS);
+  int owner_error = has_mode ? 0 : remove_acl(path, QFS_XATTR_ACCESS_ACL);
   if (owner_error == 0 && S_ISDIR(from->st.st_mode))
     owner_error = remove_acl(path, QFS_ACL_DEFAULT);
   if (owner_error == 0 && !has_mode)
@@ -99,7 +99,7 @@ static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
   if (has_acl && ((mode ^ from->st.st_mode) & S_IRWXG) != 0)
     mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
   else if (error == 0 && has_acl)
-    error = copy_xattr(source, path, QFS_ACL_ACCESS);
+    error = copy_xattr(source, path, QFS_XATTR_ACCESS_ACL);
   if (error == 0 && !has_mode && !S_ISLNK(from->st.st_mode))
     error = error_of(chmod(path, mode));
   if (error == 0)
@@ -157,7 +157,7 @@ static int fill(const QfsFileCopy *spec, int to) {
 /* The mode of such a file must not apply before the ACL that restricts it. */
 static gboolean may_have_acl(const QfsVersion *version) {
   g_autofree char *path = qfs_descriptor_path(version->fd);
-  return getxattr(path, QFS_ACL_ACCESS, NULL, 0) >= 0 || errno != ENODATA;
+  return getxattr(path, QFS_XATTR_ACCESS_ACL, NULL, 0) >= 0 || errno != ENODATA;
 }
 
 static int make_value(const QfsFileCopy *spec, struct stat *out_made) {

@@ -1,6 +1,6 @@
 /* test_xattrs.c - tests the encoding of extended attribute lists, and the interaction between
  * access control lists and file modes. */
-#include "fs/util/acl.h"
+#include "storage/record/acl.h"
 #include "storage/record/xattrs.h"
 
 #include <errno.h>
@@ -133,23 +133,23 @@ static void test_acl_and_mode_stay_consistent(void) {
   g_assert_false(qfs_acl_to_mode(acl, sizeof acl, &mode));
   g_assert_cmphex(mode, ==, S_IFREG | S_ISGID | 0761);
   GBytes *list = NULL;
-  g_assert_cmpint(qfs_xattrs_change(NULL, QFS_ACL_ACCESS, acl, sizeof acl, QFS_XATTR_SET, &list),
-                  ==, 0);
+  g_assert_cmpint(
+      qfs_xattrs_change(NULL, QFS_XATTR_ACCESS_ACL, acl, sizeof acl, QFS_XATTR_SET, &list), ==, 0);
   g_autoptr(GBytes) changed = qfs_acl_chmod(list, S_IFREG | 0624);
-  g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 0), ==, 6);
-  g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 1), ==, 7);
-  g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 2), ==, 5);
-  g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 3), ==, 2);
-  g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 4), ==, 4);
+  g_assert_cmpuint(perm(changed, QFS_XATTR_ACCESS_ACL, 0), ==, 6);
+  g_assert_cmpuint(perm(changed, QFS_XATTR_ACCESS_ACL, 1), ==, 7);
+  g_assert_cmpuint(perm(changed, QFS_XATTR_ACCESS_ACL, 2), ==, 5);
+  g_assert_cmpuint(perm(changed, QFS_XATTR_ACCESS_ACL, 3), ==, 2);
+  g_assert_cmpuint(perm(changed, QFS_XATTR_ACCESS_ACL, 4), ==, 4);
   g_bytes_unref(list);
   g_assert_cmpint(qfs_xattrs_change(NULL, QFS_ACL_DEFAULT, acl, sizeof acl, QFS_XATTR_SET, &list),
                   ==, 0);
   mode = S_IFDIR | 0675;
   g_autoptr(GBytes) inherited = qfs_acl_inherit(list, 077, &mode);
   g_assert_cmphex(mode, ==, S_IFDIR | 0661);
-  g_assert_cmpuint(perm(inherited, QFS_ACL_ACCESS, 0), ==, 6);
-  g_assert_cmpuint(perm(inherited, QFS_ACL_ACCESS, 3), ==, 6);
-  g_assert_cmpuint(perm(inherited, QFS_ACL_ACCESS, 4), ==, 1);
+  g_assert_cmpuint(perm(inherited, QFS_XATTR_ACCESS_ACL, 0), ==, 6);
+  g_assert_cmpuint(perm(inherited, QFS_XATTR_ACCESS_ACL, 3), ==, 6);
+  g_assert_cmpuint(perm(inherited, QFS_XATTR_ACCESS_ACL, 4), ==, 1);
   g_assert_cmpuint(perm(inherited, QFS_ACL_DEFAULT, 0), ==, 7);
   g_bytes_unref(list);
   mode = S_IFREG | 0666;

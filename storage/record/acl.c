@@ -1,5 +1,5 @@
 /* acl.c - evaluates and inherits POSIX ACLs, and keeps them consistent with the file mode. */
-#include "fs/util/acl.h"
+#include "storage/record/acl.h"
 #include "storage/record/xattrs.h"
 
 #include <string.h>
@@ -109,7 +109,7 @@ gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guin
 
 GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode) {
   gsize len;
-  const void *value = qfs_xattrs_find(xattrs, QFS_ACL_ACCESS, &len);
+  const void *value = qfs_xattrs_find(xattrs, QFS_XATTR_ACCESS_ACL, &len);
   if (value == NULL || !qfs_acl_is_valid(value, len))
     return NULL;
   g_autofree Acl *acl = copy(value, len);
@@ -126,7 +126,7 @@ GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode) {
   GBytes *list = NULL;
   /* This change cannot exceed the size limit for extended attributes, because the ACL keeps its
    * length. */
-  qfs_xattrs_change(xattrs, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);
+  qfs_xattrs_change(xattrs, QFS_XATTR_ACCESS_ACL, acl, len, QFS_XATTR_SET, &list);
   return list;
 }
 
@@ -164,7 +164,7 @@ GBytes *qfs_acl_inherit(GBytes *dir, mode_t umask, mode_t *mode) {
     intersect_permissions(group, 3, mode);
   GBytes *list = NULL, *all = NULL;
   if (!plain)
-    qfs_xattrs_change(NULL, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);
+    qfs_xattrs_change(NULL, QFS_XATTR_ACCESS_ACL, acl, len, QFS_XATTR_SET, &list);
   if (S_ISDIR(*mode) &&
       qfs_xattrs_change(list, QFS_ACL_DEFAULT, value, len, QFS_XATTR_SET, &all) == 0) {
     g_clear_pointer(&list, g_bytes_unref);

@@ -14,7 +14,6 @@
 #include <glib.h>
 #include <sys/types.h>
 
-#define QFS_ACL_ACCESS QFS_XATTR_ACCESS_ACL
 #define QFS_ACL_DEFAULT "system.posix_acl_default"
 
 /* Returns TRUE if `value` has the length and version of an encoded ACL. The entries are not
