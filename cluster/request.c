@@ -13,6 +13,14 @@ QfsRequest *qfs_request_new(QfsRequestType type, const char *key, QfsRequestDone
   return request;
 }
 
+QfsRequest *qfs_batch_request_new(GPtrArray *steps, QfsRequestDone done, gpointer user_data) {
+  const QfsRequest *first = steps->pdata[0];
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_BATCH, first->key, done, user_data);
+  g_ptr_array_set_free_func(steps, (GDestroyNotify)qfs_request_free);
+  request->batch.steps = steps;
+  return request;
+}
+
 static void clear_member(QfsRequest *request) {
   switch (request->type) {
   case QFS_REQUEST_GET:
@@ -52,6 +60,9 @@ static void clear_member(QfsRequest *request) {
   case QFS_REQUEST_LINK:
     g_free(request->link.key2);
     qfs_record_unref(request->link.imported);
+    break;
+  case QFS_REQUEST_BATCH:
+    g_ptr_array_unref(request->batch.steps);
     break;
   case QFS_REQUEST_SNAPSHOTS:
     g_clear_pointer(&request->snapshots.list, g_array_unref);

@@ -7,7 +7,7 @@
 
 /* Returns TRUE if the write takes a name from a file by deleting it or renaming another file over it. */
 static gboolean removes_name(const QfsTxnWrite *writes, guint n, const QfsTxnWrite *write) {
-  if (!qfs_record_exists(write->base) || write->base->key[0] == '/' ||
+  if (!qfs_record_exists(write->base) || write->base->key[0] == '/' || write->is_put ||
       (qfs_record_exists(write->record) && n == 1))
     return FALSE;
   for (guint i = 0; i < n; i++) {

@@ -25,6 +25,9 @@ static gint64 due_ms_of(QfsTxn *txn, const QfsRecord *file) {
 }
 
 gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request) {
+  for (guint i = 0; request->type == QFS_REQUEST_BATCH && i < request->batch.steps->len; i++)
+    if (qfs_files_is_too_late(txn, request->batch.steps->pdata[i]))
+      return TRUE;
   return request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_TTL) &&
          is_due(txn, request->write.deadline_ms);
 }

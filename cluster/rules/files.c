@@ -22,6 +22,7 @@ void qfs_files_decide(QfsTxn *txn) {
       [QFS_REQUEST_CREATE] = qfs_rule_create, [QFS_REQUEST_SETATTR] = qfs_rule_setattr,
       [QFS_REQUEST_REMOVE] = qfs_rule_remove, [QFS_REQUEST_RENAME] = qfs_rule_rename,
       [QFS_REQUEST_LINK] = qfs_rule_link,     [QFS_REQUEST_KEEP] = qfs_rule_keep,
+      [QFS_REQUEST_BATCH] = qfs_rule_batch,
   };
   const QfsRequestType type = txn->request->type;
   g_assert(type < G_N_ELEMENTS(rules) && rules[type] != NULL);

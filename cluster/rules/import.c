@@ -140,8 +140,9 @@ void qfs_rule_import(QfsTxn *txn) {
   g_autoptr(QfsRecord) made = imported(txn, base, number);
   if (qfs_is_directory(made) && !choose_lifetime(txn, base, made))
     return;
-  txn->replaces_value = qfs_record_exists(made) && qfs_value_is_worth_keeping(base, made);
   const QfsRecord *record = qfs_txn_put(txn, base, g_steal_pointer(&made));
+  if (qfs_record_exists(record))
+    qfs_offer_replaced_value(txn);
   qfs_add_event(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
   txn->events[0].directories = txn->n_events > 0 ? g_steal_pointer(&ancestors) : NULL;
   qfs_txn_answer(txn, record, name.file);

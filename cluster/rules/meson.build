@@ -1,4 +1,5 @@
 cluster_sources += files(
+  'batch.c',
   'create.c',
   'directories.c',
   'expiry.c',

@@ -19,6 +19,7 @@ void qfs_rule_remove(QfsTxn *txn);  /* Handles a REMOVE request (remove.c). */
 void qfs_rule_rename(QfsTxn *txn);  /* Handles a RENAME request (rename.c). */
 void qfs_rule_keep(QfsTxn *txn);    /* Handles a KEEP request (remove.c). */
 void qfs_rule_link(QfsTxn *txn);    /* Handles a LINK request (links.c). */
+void qfs_rule_batch(QfsTxn *txn);   /* Handles a BATCH request (batch.c). */
 
 void qfs_rule_expire(QfsTxn *txn);      /* Deletes a file whose deadline has passed (expiry.c). */
 void qfs_rule_import(QfsTxn *txn);      /* Imports a version from another store (import.c). */
@@ -144,6 +145,6 @@ static inline gboolean qfs_is_expected_file(guint64 number, const QfsRecord *fil
 
 /* ---- write.c ---- */
 
-/* Returns TRUE if the trash should keep `base`, which may be NULL, when `record` replaces all of it:
- * `base` is a value that is not empty, has no deadline, and is not known to equal `record`. */
-gboolean qfs_value_is_worth_keeping(const QfsRecord *base, const QfsRecord *record);
+/* Notes that the last write replaces all of its base. The trash should keep that base if it is a value
+ * that is not empty, has no deadline, and is not known to equal the new one. */
+void qfs_offer_replaced_value(QfsTxn *txn);

@@ -18,6 +18,8 @@
 
 /* Each record of a transaction stores at most a trash entry and a version for the snapshots. */
 #define ENTRIES_SPAN (2 * QFS_TXN_WRITES_MAX)
+/* The longer span of a BATCH may include the entries of earlier transactions. */
+#define BATCH_ENTRIES_SPAN (2 * QFS_BATCH_KEYS_MAX)
 
 void qfs_recovery_note_replaced(QfsRecovery *r, QfsRecord *record, QfsRecord *stored) {
   GPtrArray *versions = g_hash_table_lookup(r->replaced, record->key);
@@ -48,11 +50,13 @@ static QfsRecord *base_of(const QfsRecovery *r, const QfsRecord *record) {
 /* Returns TRUE if the trash entry for the version that `record` replaces has survived. The record's
  * `birth` is the sequence number of its intent, and the trash entries have the numbers directly
  * before that. The scans do not show durable entries, so an entry that old is assumed to exist. */
-static gboolean has_entry(const QfsRecovery *r, const QfsRecord *record) {
-  for (guint back = 0; back <= ENTRIES_SPAN && back < record->birth; back++) {
+static gboolean has_entry(const QfsRecovery *r, const QfsTxnWrite *write) {
+  const QfsRecord *record = write->record;
+  for (guint back = 0; back <= BATCH_ENTRIES_SPAN && back < record->birth; back++) {
     g_autofree char *key = qfs_history_key(record->key, record->birth - back);
     const QfsRecord *found = g_hash_table_lookup(r->records, key);
-    if (qfs_record_is_in_trash(found))
+    if (qfs_record_is_in_trash(found) &&
+        (back <= ENTRIES_SPAN || found->timestamp >= write->base->timestamp))
       return TRUE;
   }
   return record->birth - 1 <= r->from;
@@ -86,7 +90,7 @@ static void keep_deleted_by(QfsRecovery *r, const GPtrArray *records) {
    * expired files do not go to the trash. */
   for (guint i = 0; i < n; i++)
     if (qfs_writes_delete_file(writes, n, i) && qfs_expiry_of(writes[i].base) == 0 &&
-        !has_entry(r, writes[i].record))
+        !has_entry(r, &writes[i]))
       keep(r, &writes[i]);
 }
 

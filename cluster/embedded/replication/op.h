@@ -45,8 +45,9 @@ struct QfsOp {
   gboolean stalled;
   /* The operation waits for other requests of this mount, not for nodes. */
   gboolean waits_for_requests;
-  QfsKey *keys[QFS_TXN_KEYS_MAX]; /* Keys that the operation uses, in locking order. */
+  QfsKey **keys; /* Keys that the operation uses, in locking order. */
   guint n_keys;
+  QfsKey *few_keys[QFS_TXN_KEYS_MAX]; /* The room for `keys`, unless the request is a BATCH. */
   struct {
     guint asked;     /* Number of nodes whose disk statistics are still awaited. */
     gint64 again_us; /* Earliest time to ask the nodes for disk statistics again. */

@@ -152,12 +152,14 @@ static void count(GHashTable *table, guint64 number, int change) {
 }
 
 gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
-  if (claims->creating_in != 0)
-    return TRUE;
+  for (guint i = 0; i < claims->n_creating; i++)
+    if (claims->creating_in[i] == number)
+      return TRUE;
   if (g_hash_table_contains(c->directories->removing, by_number(number)))
     return FALSE;
   count(c->directories->creating, number, +1);
-  claims->creating_in = number;
+  g_assert(claims->n_creating < G_N_ELEMENTS(claims->creating_in));
+  claims->creating_in[claims->n_creating++] = number;
   return TRUE;
 }
 
@@ -176,8 +178,8 @@ gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims) {
 }
 
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
-  if (claims->creating_in != 0)
-    count(c->directories->creating, claims->creating_in, -1);
+  for (guint i = 0; i < claims->n_creating; i++)
+    count(c->directories->creating, claims->creating_in[i], -1);
   if (claims->removing != 0)
     count(c->directories->removing, claims->removing, -1);
   *claims = (QfsClaims){0};

@@ -119,6 +119,25 @@ static Pb__RequestOp **build_ops(Builder *builder, const GArray *ops, size_t *ou
   return out;
 }
 
+/* Distributes the operations of the first branch over nested transactions without conditions. etcd
+ * applies them all at one revision. The last two, the puts of a commit's head and witness, stay
+ * outside, because many versions of etcd overlook nested puts when they enforce their quota. */
+static void nest(Builder *builder, Pb__TxnRequest *request) {
+  const gsize size = ETCD_OPS_MAX - MAX(request->n_compare, ETCD_OPS_MAX / 2);
+  const gsize n_nested = request->n_success - 2, n = (n_nested + size - 1) / size;
+  Pb__RequestOp **groups = keep(builder, g_new(Pb__RequestOp *, n + 2));
+  for (gsize i = 0; i < n; i++) {
+    groups[i] = new_message(builder, &pb__request_op__descriptor);
+    groups[i]->txn = new_message(builder, &pb__txn_request__descriptor);
+    groups[i]->txn->success = request->success + i * size;
+    groups[i]->txn->n_success = MIN(size, n_nested - i * size);
+  }
+  groups[n] = request->success[n_nested];
+  groups[n + 1] = request->success[n_nested + 1];
+  request->success = groups;
+  request->n_success = n + 2;
+}
+
 gboolean rpc_is_range(const EtcdTxn *txn) {
   return txn->compares->len == 0 && txn->then->len == 1 && !etcd_txn_writes(txn);
 }
@@ -135,6 +154,9 @@ GBytes *rpc_pack_txn(const char *prefix, const EtcdTxn *txn) {
   request.compare = keep(&builder, g_new(Pb__Compare *, request.n_compare));
   for (guint i = 0; i < request.n_compare; i++)
     request.compare[i] = build_compare(&builder, &g_array_index(txn->compares, EtcdCompare, i));
+  if (txn->may_nest && request.n_success > ETCD_OPS_MAX &&
+      request.n_compare <= ETCD_NESTED_COMPARES_MAX)
+    nest(&builder, &request);
   return rpc_pack(&request.base);
 }
 

@@ -33,7 +33,7 @@ GArray *etcd_rows_new(void) {
 }
 
 EtcdTxn *etcd_txn_new(void) {
-  EtcdTxn *txn = g_new(EtcdTxn, 1);
+  EtcdTxn *txn = g_new0(EtcdTxn, 1);
   txn->compares = array_new(sizeof(EtcdCompare), compare_clear);
   txn->then = array_new(sizeof(EtcdOp), op_clear);
   txn->otherwise = array_new(sizeof(EtcdOp), op_clear);

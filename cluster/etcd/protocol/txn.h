@@ -13,6 +13,10 @@
 /* etcd's default limit on the number of comparisons in a transaction, and on the number of
  * operations in each branch. */
 #define ETCD_OPS_MAX 128
+/* A branch may contain transactions, each of which has what the outer one leaves of ETCD_OPS_MAX.
+ * With at most ETCD_NESTED_COMPARES_MAX conditions, there is room for ETCD_NESTED_OPS_MAX operations. */
+#define ETCD_NESTED_COMPARES_MAX 119
+#define ETCD_NESTED_OPS_MAX 1024
 
 typedef enum {
   /* The key's mod_revision equals the given revision. An absent key or an empty range has
@@ -48,6 +52,7 @@ typedef struct {
   /* `then` holds the operations (EtcdOp) that run if all conditions hold, and `otherwise` holds
    * those that run if any condition fails. */
   GArray *then, *otherwise;
+  gboolean may_nest; /* `then` has no GET, and may have ETCD_NESTED_OPS_MAX operations. */
 } EtcdTxn;
 
 /* Creates an empty transaction. */
@@ -56,6 +61,11 @@ void etcd_txn_free(EtcdTxn *txn); /* Frees a transaction with its keys and value
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(EtcdTxn, etcd_txn_free)
 /* Returns TRUE if either branch of the transaction contains a put or a delete. */
 gboolean etcd_txn_writes(const EtcdTxn *txn);
+
+/* Returns how many operations `then` may have. */
+static inline guint etcd_txn_ops_max(const EtcdTxn *txn) {
+  return txn->may_nest ? ETCD_NESTED_OPS_MAX : ETCD_OPS_MAX;
+}
 
 /* The following functions append a condition or an operation to a transaction. They copy keys
  * and take ownership of values. A returned EtcdOp pointer is valid until the next operation is

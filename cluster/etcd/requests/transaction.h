@@ -35,9 +35,10 @@ typedef struct {
   GPtrArray *records; /* Owns the records that were read for the current decision. */
   GPtrArray *wanted;  /* The keys that are being fetched from etcd. */
   EtcdFuture *fetch;
-  /* The file number allocated for a new file. It is reused if the request has to be decided
-   * again in the same session. */
-  guint64 number, number_session;
+  /* The numbers allocated for new files. They are reused if the request has to be decided again in
+   * the same session. The current run has asked for `n_numbers` of them. */
+  guint64 numbers[QFS_BATCH_KEYS_MAX], number_session;
+  guint n_numbers;
   gboolean waits, holds_parents;
   struct {
     guint64 number; /* The directory that was last checked for emptiness. */
@@ -55,12 +56,16 @@ gboolean etcd_mirror_txn_run(EtcdMirrorTxn *transaction, EtcdCall *call);
 void etcd_mirror_txn_note_commit(EtcdMirrorTxn *transaction, gint64 revision);
 /* Frees the resources of the transaction, which can then be run again. */
 void etcd_mirror_txn_clear(EtcdMirrorTxn *transaction);
+/* Makes `txn` fail if a file has one of the decision's new numbers. A host that has returned to a
+ * snapshot may have used them already. */
+void etcd_mirror_txn_guard_numbers(const EtcdMirrorTxn *transaction, EtcdTxn *txn);
 
 /* Adds the etcd puts and deletes for the records that `decision` writes to `txn`. Changes of the
  * chunk map are added separately by etcd_upload_add_to. */
 void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn);
 /* Returns a new array of the trash entries (QfsRecord) for the files that `decision` deletes at
- * `now_ns`, and for the value that it replaces if `keeps_value` is set. If there are any, it also
+ * `now_ns`, and for the values that it replaces, where bit i of `kept` stands for write i. If there
+ * are any, it also
  * sets the ctime of the written records, except directories, to `now_ns`, so it must precede
  * etcd_add_writes. */
-GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint64 now_ns);
+GPtrArray *etcd_make_trash_entries(QfsTxn *decision, guint64 kept, gint64 now_ns);

@@ -268,10 +268,10 @@ static gboolean holds(const Server *server, const EtcdCompare *compare) {
 
 /* Returns TRUE if `ops` contains a put. Also asserts that no other operation writes a key that
  * is put, which etcd forbids. */
-static gboolean has_put(const GArray *ops) {
+static gboolean has_put(const GArray *ops, guint ops_max) {
   const EtcdOp *op = (const EtcdOp *)ops->data;
   gboolean has = FALSE;
-  g_assert_cmpuint(ops->len, <=, ETCD_OPS_MAX);
+  g_assert_cmpuint(ops->len, <=, ops_max);
   for (guint i = 0; i < ops->len; i++)
     for (guint j = 0; op[i].kind == ETCD_PUT && j < ops->len; j++, has = TRUE)
       g_assert_true(i == j || op[j].kind == ETCD_GET || !is_in(op[i].key, op[j].key, op[j].end));
@@ -309,9 +309,10 @@ static gsize put_bytes(const GArray *ops) {
 }
 
 EtcdReply server_txn(Server *server, const EtcdTxn *txn) {
-  const gboolean puts = has_put(txn->then) + has_put(txn->otherwise) > 0;
+  const gboolean puts =
+      has_put(txn->then, etcd_txn_ops_max(txn)) + has_put(txn->otherwise, ETCD_OPS_MAX) > 0;
   gboolean succeeded = TRUE;
-  g_assert_cmpuint(txn->compares->len, <=, ETCD_OPS_MAX);
+  g_assert_cmpuint(txn->compares->len, <=, txn->may_nest ? ETCD_NESTED_COMPARES_MAX : ETCD_OPS_MAX);
   if (server->put_bytes_max != 0 && put_bytes(txn->then) > server->put_bytes_max)
     return failure(ETCD_TOO_BIG);
   if (puts && server->is_full)
