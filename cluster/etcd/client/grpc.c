@@ -23,6 +23,8 @@ struct GrpcChannel {
   gsize out_written;
   gboolean wants_flush, is_blocked;
   guint64 received;
+  gboolean has_ping; /* The server has sent a PING with the data `ping`, and awaits the answer. */
+  guint8 ping[8];
 };
 
 struct GrpcCall {
@@ -187,8 +189,25 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
   return 0;
 }
 
-/* Resets an HTTP/2 stream if the server ends its half while the client's half is still open. */
+void grpc_channel_answer_ping(GrpcChannel *channel) {
+  if (!channel->has_ping)
+    return;
+  nghttp2_submit_ping(channel->session, NGHTTP2_FLAG_ACK, channel->ping);
+  channel->has_ping = FALSE;
+  channel->wants_flush = TRUE;
+}
+
+static void hold_ping(GrpcChannel *channel, const nghttp2_ping *ping) {
+  grpc_channel_answer_ping(channel);
+  memcpy(channel->ping, ping->opaque_data, sizeof channel->ping);
+  channel->has_ping = TRUE;
+}
+
+/* Holds a PING back for grpc_channel_answer_ping. Resets an HTTP/2 stream if the server ends its half
+ * while the client's half is still open. */
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *channel) {
+  if (frame->hd.type == NGHTTP2_PING && !(frame->hd.flags & NGHTTP2_FLAG_ACK))
+    hold_ping(channel, &frame->ping);
   GrpcCall *call = find_call(channel, frame->hd.stream_id);
   if (call != NULL && nghttp2_session_get_stream_local_close(session, call->id) == 0 &&
       frame->hd.type == NGHTTP2_HEADERS && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
@@ -225,7 +244,7 @@ void grpc_channel_close(GrpcChannel *channel, const char *reason) {
   }
   g_byte_array_set_size(channel->out, 0);
   channel->out_written = channel->received = 0;
-  channel->is_blocked = FALSE;
+  channel->is_blocked = channel->has_ping = FALSE;
 }
 
 /* Closes the channel after an I/O error, or at end of input if `error` is NULL. A connection
@@ -331,15 +350,18 @@ static void on_dialed(GIOStream *stream, GSocket *socket, const char *fault, gpo
 void grpc_channel_open(GrpcChannel *channel) {
   g_assert(channel->session == NULL);
   nghttp2_session_callbacks *callbacks;
-  if (nghttp2_session_callbacks_new(&callbacks) != 0)
+  nghttp2_option *options;
+  if (nghttp2_session_callbacks_new(&callbacks) != 0 || nghttp2_option_new(&options) != 0)
     g_error("out of memory");
+  nghttp2_option_set_no_auto_ping_ack(options, 1);
   nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
   nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
   nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
   nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
-  if (nghttp2_session_client_new(&channel->session, callbacks, channel) != 0)
+  if (nghttp2_session_client_new2(&channel->session, callbacks, channel, options) != 0)
     g_error("out of memory");
   nghttp2_session_callbacks_del(callbacks);
+  nghttp2_option_del(options);
   const nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
                                              {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_SIZE}};
   nghttp2_submit_settings(channel->session, NGHTTP2_FLAG_NONE, settings, G_N_ELEMENTS(settings));

@@ -53,6 +53,10 @@ void grpc_channel_close(GrpcChannel *channel, const char *reason);
 const char *grpc_channel_fault(const GrpcChannel *channel);
 /* Returns the number of bytes received on the current connection. */
 guint64 grpc_channel_received(const GrpcChannel *channel);
+/* Answers the server's PING, if one is waiting. A lasting connection needs this at every tick. etcd measures
+ * the bandwidth with a PING after each request, unless the previous one is still unanswered. Prompt
+ * answers would therefore double the packets that both sides have to process. */
+void grpc_channel_answer_ping(GrpcChannel *channel);
 
 /* Starts a gRPC call. `metadata` is a NULL-terminated list of alternating header names and
  * values. All arguments are borrowed. */
