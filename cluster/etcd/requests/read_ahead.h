@@ -1,0 +1,32 @@
+/* read_ahead.h - chooses the inline data to fetch before a program asks for it.
+ *
+ * A listing caches the records of a directory, but not their data in ETCD_TAILS. A program such as
+ * `grep -r` would therefore need an extra request to open each file. From the second such file of a
+ * directory on, that request also fetches the data of the files that were listed after it.
+ *
+ * This module only names keys, and an outdated name wastes one read. Their values go into the
+ * mirror, where the watch keeps them current like all others.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them blocks
+ * or fails.
+ */
+#pragma once
+
+#include "cluster/etcd/session/mirror.h"
+
+typedef struct {
+  EtcdMirror *mirror;
+  /* Maps the keys in ETCD_TAILS of listed files, until they are fetched, to the size of their data. */
+  GTree *unread;
+  guint64 directory; /* The directory of the listed file whose data was last missing. */
+} EtcdReadAhead;
+
+/* These functions initialize the state, which borrows `mirror`, and free its memory. */
+void etcd_read_ahead_init(EtcdReadAhead *ahead, EtcdMirror *mirror);
+void etcd_read_ahead_clear(EtcdReadAhead *ahead);
+
+/* Records that a listing has shown `record` without its inline data. */
+void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record);
+/* Appends to `keys` the etcd keys, as new strings, to fetch together with the inline data of the
+ * file `key`. */
+void etcd_read_ahead_choose(EtcdReadAhead *ahead, const char *key, GPtrArray *keys);
