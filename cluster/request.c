@@ -33,6 +33,7 @@ static void clear_member(QfsRequest *request) {
     break;
   case QFS_REQUEST_LIST:
     g_free(request->list.after);
+    g_clear_pointer(&request->list.others, g_ptr_array_unref);
     g_clear_pointer(&request->list.entries, g_ptr_array_unref);
     break;
   case QFS_REQUEST_WRITE:

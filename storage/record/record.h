@@ -32,6 +32,8 @@
 #include "storage/record/history_key.h"
 #include "storage/record/spans.h"
 
+#include <string.h>
+
 #define QFS_ROOT_NUMBER 1
 
 /* Maximum length of a file name, in bytes. */
@@ -251,6 +253,12 @@ static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
     return 0;
   return (record->kind == QFS_KIND_VALUE ? qfs_record_stored(record) : 0) +
          g_bytes_get_size(record->xattrs);
+}
+
+/* Returns the approximate number of bytes that the record takes in memory. */
+static inline gsize qfs_record_memory(const QfsRecord *record) {
+  return sizeof *record + strlen(record->key) + g_bytes_get_size(record->tail) +
+         g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
 }
 
 static inline gboolean qfs_record_is_link(const QfsRecord *record) {

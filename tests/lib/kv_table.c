@@ -431,6 +431,8 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   case QFS_SNAPSHOTS_CHANGES:
   case QFS_SNAPSHOTS_SET_UNDO:
   case QFS_SNAPSHOTS_FIND:
+  case QFS_SNAPSHOTS_OPEN_VIEW:
+  case QFS_SNAPSHOTS_CLOSE_VIEW:
     return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
     request->snapshots.list = qfs_snapshot_list_new();

@@ -150,6 +150,7 @@ struct QfsCoordinator {
 
   struct QfsHistoryJobs *history_jobs;
   struct QfsSweepState *sweep;
+  struct QfsReadViews *read_views;
 
   /* ---- Private to one folder ---- */
 

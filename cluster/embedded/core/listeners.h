@@ -78,6 +78,9 @@ typedef struct {
   void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row, const char *key);
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
+  /* An acknowledgement is replacing the acknowledged version of `key`, which may be NULL. */
+  void (*version_replaced[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key,
+                                              const QfsRecord *replaced);
   void (*key_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
   /* No replica has a good copy of a record, and the repair is about to write `lost`, a tombstone or
    * the record of a lost file, in its place. The event is announced only if the key is that of a

@@ -95,6 +95,7 @@ static void wake_ack_waiters(QfsCoordinator *c, QfsKey *key) {
 
 void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
   if (qfs_record_compare(record, key->acked) > 0) {
+    QFS_ANNOUNCE(version_replaced, c, key->key, key->acked);
     qfs_quota_acked(c, key->acked, record);
     qfs_record_unref(key->acked);
     key->acked = qfs_record_ref(record);

@@ -44,6 +44,7 @@ int harness_run_scenarios(char *program, const char *path, gboolean tap, gboolea
   requested_path = path;
   add_transactions_scenarios();
   add_batches_scenarios();
+  add_read_views_scenarios();
   add_recovery_scenarios();
   add_resize_scenarios();
   add_resize_histories_scenarios();

@@ -1,0 +1,95 @@
+/* read_views.c - scenarios that list values in a read view while another host changes them. */
+#include "operator.h"
+
+#include "tests/sim/scenarios/harness.h"
+
+#define FILES 80
+
+static guint64 open_view(Site *site, Host *host) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
+  request->snapshots.action = QFS_SNAPSHOTS_OPEN_VIEW;
+  g_assert_cmpint(site_submit(site, host, request), ==, QFS_OK);
+  const guint64 id = request->snapshots.id;
+  qfs_request_free(request);
+  return id;
+}
+
+static QfsRequest *list_request(guint64 view, const char *after, guint limit) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
+  request->snapshot = view;
+  request->flags.list = QFS_LIST_VALUES;
+  request->list.after = g_strdup(after);
+  request->list.limit = limit;
+  return request;
+}
+
+static char *name_of(guint i) {
+  return g_strdup_printf("%03u", i);
+}
+
+/* Every fourth value is stored in its entry. */
+static gsize size_of(guint i) {
+  return i % 4 == 0 ? i + 1 : QFS_INLINE_MAX - i;
+}
+
+/* Checks a page that begins with file `first`, and returns the file after it. */
+static guint check_page(const QfsRequest *page, guint first) {
+  g_assert_cmpuint(page->list.entries->len, >, 0);
+  for (guint i = 0; i < page->list.entries->len; i++) {
+    const QfsRecord *entry = page->list.entries->pdata[i];
+    g_autofree char *name = name_of(first + i);
+    g_assert_cmpstr(entry->key, ==, name);
+    g_assert_cmpuint(g_bytes_get_size(entry->tail), ==, size_of(first + i));
+  }
+  g_assert_cmpint(page->list.more, ==, first + page->list.entries->len < FILES);
+  return first + page->list.entries->len;
+}
+
+static void test_pages_show_one_revision(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  Host *reader = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  reader->latency_us = 200 * MS;
+  for (guint i = 0; i < FILES; i++) {
+    g_autofree char *name = name_of(i);
+    g_assert_cmpint(site_put(site, writer, name, size_of(i)), ==, QFS_OK);
+  }
+  const guint64 view = open_view(site, reader);
+  g_assert_cmpint(site_put(site, writer, "000a", 1), ==, QFS_OK);
+  g_assert_cmpint(site_put(site, writer, "001", 1000), ==, QFS_OK);
+  g_assert_cmpint(site_remove(site, writer, "078"), ==, QFS_OK);
+
+  /* The values need two pages. The first one leaves no room for another listing. */
+  QfsRequest *first = list_request(view, NULL, 1000);
+  first->list.others = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_request_free);
+  g_ptr_array_add(first->list.others, list_request(view, NULL, 3));
+  g_assert_cmpint(site_submit(site, reader, first), ==, QFS_OK);
+  const guint next = check_page(first, 0);
+  g_assert_cmpuint(next, <, FILES);
+  g_assert_null(((QfsRequest *)first->list.others->pdata[0])->list.entries);
+
+  g_autofree char *after = name_of(next - 1);
+  QfsRequest *second = list_request(view, after, 1000);
+  second->list.others = g_steal_pointer(&first->list.others);
+  g_assert_cmpint(site_submit(site, reader, second), ==, QFS_OK);
+  g_assert_cmpuint(check_page(second, next), ==, FILES);
+  g_assert_cmpuint(check_page(second->list.others->pdata[0], 0), ==, 3);
+  qfs_request_free(first);
+  qfs_request_free(second);
+}
+
+static void test_compaction_ends_view(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  g_assert_cmpint(site_put(site, host, "a", 1), ==, QFS_OK);
+  QfsRequest *request = list_request(open_view(site, host), NULL, 10);
+  g_assert_cmpint(site_put(site, host, "a", 2), ==, QFS_OK);
+  server_compact(site->live.server, (gint64)open_view(site, host));
+  g_assert_cmpint(site_submit(site, host, request), ==, QFS_STALE);
+  qfs_request_free(request);
+}
+
+void read_views_add(void) {
+  harness_add("/etcd/read-views/pages-show-one-revision", test_pages_show_one_revision);
+  harness_add("/etcd/read-views/compaction-ends-view", test_compaction_ends_view);
+}
