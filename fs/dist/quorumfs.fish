@@ -93,7 +93,7 @@ function __quorumfs_arguments
             echo heal
         case lock1
             __fish_complete_command
-        case put0 get0 delete0 'undelete*' log0 diff1 diff2 'restore*' watch0 'lock*'
+        case put0 'get*' delete0 'undelete*' log0 diff1 diff2 'restore*' watch0 'lock*'
             __quorumfs_paths "$token"
         case 'takeover*'
         case 'with*'

@@ -76,13 +76,13 @@ _quorumfs() {
   config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"'
     '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
-  put | get | delete | watch | log | restore) specs+=('1:key:_files') ;;
+  put | delete | watch | log | restore) specs+=('1:key:_files') ;;
   snapshot)
     [[ $words[2] != *[/.]* ]] || specs+=(':store:_directories')
     specs+=(':action:(create list delete)' '*:store:_directories')
     ;;
   diff) specs+=('1:snapshot:' '*:path:_files') ;;
-  undelete) specs+=('*:key:_files') ;;
+  get | undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;
   takeover) ;;
   lock) specs+=('(-)1:key:_files' '2:command:_command_names -e' '*:argument:_files') ;;

@@ -81,6 +81,18 @@ gboolean qfs_acl_to_mode(const void *value, gsize len, mode_t *mode) {
   return plain;
 }
 
+mode_t qfs_acl_mode_without(GBytes *xattrs, mode_t mode) {
+  gsize len = 0;
+  const void *value = qfs_xattrs_find(xattrs, QFS_XATTR_ACCESS_ACL, &len);
+  if (value == NULL || !qfs_acl_is_valid(value, len))
+    return mode;
+  g_autofree Acl *acl = copy(value, len);
+  for (gsize i = 0; i < count(len); i++)
+    if (tag_of(&acl->entry[i]) == GROUP_OBJ)
+      mode &= ~(mode_t)070 | perm_of(&acl->entry[i]) << 3;
+  return mode;
+}
+
 /* Entries are checked in the same order as in the kernel's posix_acl_permission: the named user,
  * then any matching group that grants the access, then the entry for others. */
 gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guint want,

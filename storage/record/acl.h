@@ -22,6 +22,9 @@ gboolean qfs_acl_is_valid(const void *value, gsize len);
 /* Replaces the permission bits of *mode with those that a valid access ACL implies. Returns TRUE
  * if the mode expresses the whole ACL, which then need not be stored. */
 gboolean qfs_acl_to_mode(const void *value, gsize len, mode_t *mode);
+/* Returns the mode that a file with the extended attributes `xattrs` would need without its access ACL,
+ * so that its owning group keeps its rights instead of gaining those of the mask. */
+mode_t qfs_acl_mode_without(GBytes *xattrs, mode_t mode);
 /* Callback that returns TRUE if the user whose access is being checked belongs to group `gid`. */
 typedef gboolean (*QfsAclIsMember)(gid_t gid, gconstpointer user_data);
 /* Returns TRUE if a valid ACL grants all permissions in `want` (4 read, 2 write, 1 execute or

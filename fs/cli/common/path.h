@@ -55,6 +55,9 @@ typedef enum {
   CLI_PATH_CHANGES = 1 << 1, /* The command changes something, so it trusts only some links. */
   /* Another user's link has led to this path, so links in /proc are refused. */
   CLI_PATH_REDIRECTED = 1 << 2,
+  /* The walk ends at a link inside a store, which the daemon is to follow. `absolute` and `key` then
+   * continue with the remaining names as they are, and the other members describe the link. */
+  CLI_PATH_KEEP_STORE_LINKS = 1 << 3,
 } CliPathFlags;
 
 /* A resolved path. */

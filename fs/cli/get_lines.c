@@ -1,0 +1,99 @@
+/* get_lines.c - writes the JSON line of a key, without holding a large value in memory. */
+#include "fs/cli/get_many.h"
+#include "storage/record/decimal.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+char *cli_get_expires_text(gint64 deadline_ms) {
+  g_autoptr(GDateTime) time = g_date_time_new_from_unix_utc(deadline_ms / 1000);
+  /* RFC 3339 has no years after 9999. */
+  g_autofree char *second = time != NULL ? g_date_time_format(time, "%Y-%m-%dT%H:%M:%S")
+                                         : g_strdup("9999-12-31T23:59:59");
+  return g_strdup_printf("%s.%03dZ", second, (int)(deadline_ms % 1000));
+}
+
+static void append_escape(GString *out, guchar c) {
+  static const char letters[] = {['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f',
+                                 ['\r'] = 'r', ['"'] = '"',  ['\\'] = '\\'};
+  static const char digits[] = "0123456789abcdef";
+  if (c < sizeof letters && letters[c] != '\0')
+    g_string_append_len(out, (const char[]){'\\', letters[c]}, 2);
+  else
+    g_string_append_len(out, (const char[]){'\\', 'u', '0', '0', digits[c >> 4], digits[c & 15]},
+                        6);
+}
+
+/* Appends whole UTF-8 characters as part of a JSON string. U+007F to U+009F are escaped too, because a
+ * terminal would interpret them. */
+static void append_text(GString *out, const char *text, gsize len) {
+  gsize from = 0;
+  for (gsize i = 0; i < len; i++) {
+    const guchar c = (guchar)text[i];
+    const gboolean is_c1 = c == 0xc2 && i + 1 < len && (guchar)text[i + 1] < 0xa0;
+    if (c >= ' ' && c != '"' && c != '\\' && c != 0x7f && !is_c1)
+      continue;
+    g_string_append_len(out, text + from, (gssize)(i - from));
+    i += (gsize)is_c1;
+    append_escape(out, (guchar)text[i]);
+    from = i + 1;
+  }
+  g_string_append_len(out, text + from, (gssize)(len - from));
+}
+
+void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
+                        GString *out) {
+  *line = (CliGetLine){.file = *file};
+  if (g_utf8_validate_len(key->str, key->len, NULL)) {
+    g_string_append(out, "{\"key\":\"");
+    append_text(out, key->str, key->len);
+  } else {
+    g_autofree char *encoded = g_base64_encode((const guchar *)key->str, key->len);
+    g_string_append(g_string_append(out, "{\"key_base64\":\""), encoded);
+  }
+  if (S_ISDIR(file->mode)) {
+    g_string_append(out, "\",\"type\":\"directory");
+    return;
+  }
+  if (S_ISLNK(file->mode))
+    g_string_append(out, "\",\"type\":\"symlink");
+  g_string_append(out, file->is_text ? "\",\"value\":\"" : "\",\"value_base64\":\"");
+}
+
+/* Appends the base64 of `data`, or with NULL the end of the encoding. */
+static void append_base64(CliGetLine *line, const char *data, gsize len, GString *out) {
+  const gsize at = out->len;
+  g_string_set_size(out, at + (len / 3 + 2) * 4);
+  const gsize added =
+      data != NULL
+          ? g_base64_encode_step((const guchar *)data, len, FALSE, out->str + at,
+                                 &line->base64_state, &line->base64_save)
+          : g_base64_encode_close(FALSE, out->str + at, &line->base64_state, &line->base64_save);
+  g_string_truncate(out, at + added);
+}
+
+void cli_get_line_add(CliGetLine *line, const char *data, gsize len, GString *out) {
+  if (line->file.is_text)
+    append_text(out, data, len);
+  else
+    append_base64(line, data, len, out);
+}
+
+void cli_get_line_end(CliGetLine *line, GString *out) {
+  const QfsScanFrame *file = &line->file;
+  if (!file->is_text)
+    append_base64(line, NULL, 0, out);
+  if (!S_ISLNK(file->mode)) {
+    const guint mode = file->mode & (S_ISDIR(file->mode) ? S_ISVTX | 0777 : 0777);
+    g_string_append(out, "\",\"mode\":\"");
+    for (int shift = 9; shift >= 0; shift -= 3)
+      g_string_append_c(out, (char)('0' + (mode >> shift & 7)));
+  }
+  g_string_append(out, "\",\"timestamp\":\"");
+  g_string_append(out, qfs_decimal(file->timestamp, &(QfsDecimal){0}));
+  if (file->deadline_ms != 0) {
+    g_autofree char *expires = cli_get_expires_text(file->deadline_ms);
+    g_string_append(g_string_append(out, "\",\"expires\":\""), expires);
+  }
+  g_string_append(out, "\"}\n");
+}

@@ -1,0 +1,315 @@
+/* get_many.c - the client side of .quorumfs/scan (fs/util/scan_message.h).
+ *
+ * The first HELD_BYTES of the output are held back. Most dumps therefore end before a slow reader can
+ * keep their read view open, and can be repeated if the store gives it up. A longer dump is written so
+ * that it always ends inside a line until it is complete. A reader in a pipeline, which cannot see the
+ * exit status, then fails on a truncated dump too.
+ */
+#include "fs/cli/get_many.h"
+#include "fs/cli/history/history.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define HELD_BYTES (32u << 20)
+#define READ_BYTES (1u << 20)
+/* The number of bytes at the end of the output that wait until more follows: a line's "}\n". */
+#define LINE_END_BYTES 2
+#define TRIES_MAX 3
+/* A result besides errno values, for an error that has been printed. */
+#define REPORTED (-1)
+
+/* A message about one file, which is held back together with the output. */
+typedef struct {
+  CliCode code;
+  char *text;
+} Notice;
+
+typedef struct {
+  CliStore *store;
+  GPtrArray *given;    /* The paths that the request has, as the user gave them. Borrowed. */
+  GByteArray *request; /* What is written to `scan`. */
+  gboolean is_single;  /* The user gave one path. */
+  gboolean reads_snapshot;
+  int status;
+
+  GString *out, *key;
+  CliGetLine line;
+  GArray *notices;
+  gsize notice_bytes;
+  gboolean has_written;
+  gboolean is_complete;
+} Dump;
+
+static void raise_status(Dump *dump, int status) {
+  dump->status = MAX(dump->status, status);
+}
+
+/* ---- Output ---- */
+
+static void notice_clear(gpointer notice) {
+  g_free(((Notice *)notice)->text);
+}
+
+static void drop_notices(Dump *dump) {
+  g_array_set_size(dump->notices, 0);
+  dump->notice_bytes = 0;
+}
+
+/* Writes the held output. Returns 0 or REPORTED. */
+static int flush(Dump *dump) {
+  const gsize len = dump->out->len - (dump->is_complete ? 0 : MIN(dump->out->len, LINE_END_BYTES));
+  dump->has_written = TRUE;
+  for (guint i = 0; i < dump->notices->len; i++) {
+    const Notice *notice = &g_array_index(dump->notices, Notice, i);
+    cli_fail(notice->code, "%s", notice->text);
+    if (notice->code != CLI_CODE_WARNING)
+      raise_status(dump, notice->code == CLI_CODE_NOT_FOUND ? GET_NONE : GET_ERROR);
+  }
+  drop_notices(dump);
+  if (fwrite(dump->out->str, 1, len, stdout) != len || fflush(stdout) != 0) {
+    cli_error("cannot write to standard output: %s", g_strerror(errno));
+    return REPORTED;
+  }
+  g_string_erase(dump->out, 0, (gssize)len);
+  return 0;
+}
+
+/* ---- Frames ---- */
+
+/* Sets dump->key to the frame's name, below the path that the user gave unless `is_relative`. */
+static void set_key(Dump *dump, const QfsScanFrame *frame, const char *name, gboolean is_relative) {
+  GString *key = g_string_assign(dump->key, is_relative ? "" : dump->given->pdata[frame->path]);
+  while (key->len > 1 && key->str[key->len - 1] == '/')
+    g_string_truncate(key, key->len - 1);
+  if (key->len > 0 && key->str[key->len - 1] != '/' && frame->name_len > 0)
+    g_string_append_c(key, '/');
+  g_string_append_len(key, name, frame->name_len);
+}
+
+static void add_notice(Dump *dump, const QfsScanFrame *frame, const char *name, CliCode code,
+                       const char *reason) {
+  set_key(dump, frame, name, FALSE);
+  const Notice notice = {code, g_strdup_printf("%s: %s", dump->key->str, reason)};
+  g_array_append_val(dump->notices, notice);
+  dump->notice_bytes += 2 * sizeof notice + strlen(notice.text);
+}
+
+static void take_error(Dump *dump, const QfsScanFrame *frame, const char *name) {
+  const int error = (int)frame->error;
+  add_notice(dump, frame, name, error == EXDEV ? CLI_CODE_OUTSIDE : cli_code(error),
+             error == EXDEV    ? "a symbolic link in this path leads out of the store"
+             : error == EISDIR ? "Is a directory (add --recursive to print the keys below it)"
+                               : g_strerror(error));
+}
+
+/* Returns TRUE if the file has a line, which has then begun. */
+static gboolean take_file(Dump *dump, const QfsScanFrame *frame, const char *name) {
+  const gboolean is_given = frame->name_len == 0;
+  if (!S_ISREG(frame->mode) && !S_ISDIR(frame->mode) && !S_ISLNK(frame->mode)) {
+    add_notice(dump, frame, name, is_given ? CLI_CODE_NOT_A_KEY : CLI_CODE_WARNING,
+               is_given ? "not a regular file" : "skipped, because a special file is not a key");
+    return FALSE;
+  }
+  if (dump->is_single && is_given && S_ISDIR(frame->mode))
+    return FALSE;
+  set_key(dump, frame, name, dump->is_single && !is_given);
+  cli_get_line_begin(&dump->line, frame, dump->key, dump->out);
+  return TRUE;
+}
+
+/* Returns 0, an errno value or REPORTED. */
+static int take_frame(Dump *dump, const QfsScanFrame *frame, const char *name) {
+  if (frame->type > QFS_SCAN_END || frame->path >= dump->given->len)
+    return EPROTO;
+  dump->is_complete = frame->type == QFS_SCAN_END;
+  if (frame->type == QFS_SCAN_ERROR) {
+    take_error(dump, frame, name);
+  } else if (frame->type == QFS_SCAN_DATA ||
+             (frame->type == QFS_SCAN_FILE && take_file(dump, frame, name))) {
+    cli_get_line_add(&dump->line, name + frame->name_len, frame->data_len, dump->out);
+    if (!frame->continues)
+      cli_get_line_end(&dump->line, dump->out);
+  }
+  const gsize held = dump->out->len + dump->notice_bytes;
+  return dump->is_complete || held >= (dump->has_written ? READ_BYTES : HELD_BYTES) ? flush(dump)
+                                                                                    : 0;
+}
+
+/* Removes the whole frames from the beginning of `input`. Returns 0, an errno value or REPORTED. */
+static int take_frames(Dump *dump, GByteArray *input) {
+  QfsScanFrame frame;
+  gsize at = 0;
+  int error = 0;
+  while (error == 0 && input->len - at >= sizeof frame) {
+    memcpy(&frame, input->data + at, sizeof frame);
+    const gsize len = sizeof frame + frame.name_len + frame.data_len;
+    if (input->len - at < len)
+      break;
+    error = take_frame(dump, &frame, (const char *)input->data + at + sizeof frame);
+    at += len;
+  }
+  g_byte_array_remove_range(input, 0, (guint)at);
+  return error;
+}
+
+/* ---- The scan ---- */
+
+static int send_request(const Dump *dump, int fd) {
+  for (gsize at = 0; at < dump->request->len;) {
+    const ssize_t put = write(fd, dump->request->data + at, dump->request->len - at);
+    if (put < 0 && errno != EINTR)
+      return errno;
+    at += (gsize)MAX(put, 0);
+  }
+  return 0;
+}
+
+static int fail_open(const Dump *dump, int error) {
+  const char *reason = error == ENOENT
+                           ? "the daemon is too old for this command; mount the store again"
+                           : cli_explain_refused_open(dump->store, error);
+  if (reason == NULL)
+    return error;
+  cli_fail(error == ENOENT ? CLI_CODE_UNSUPPORTED : cli_code(error), "%s: %s", dump->store->path,
+           reason);
+  return REPORTED;
+}
+
+/* Runs one scan. Returns 0, an errno value or REPORTED. */
+static int scan(Dump *dump) {
+  g_auto(CliFd) fd = cli_open_control(dump->store, "scan", O_RDWR);
+  int error = fd < 0 ? fail_open(dump, errno) : send_request(dump, fd);
+  g_autoptr(GByteArray) input = g_byte_array_new();
+  g_string_truncate(dump->out, 0);
+  drop_notices(dump);
+  for (off_t offset = 0; error == 0 && !dump->is_complete;) {
+    const guint kept = input->len;
+    g_byte_array_set_size(input, kept + READ_BYTES);
+    const ssize_t got = pread(fd, input->data + kept, READ_BYTES, offset);
+    error = got == 0 ? EPROTO : got < 0 && errno != EINTR ? errno : 0;
+    g_byte_array_set_size(input, kept + (guint)MAX(got, 0));
+    offset += MAX(got, 0);
+    if (error == 0)
+      error = take_frames(dump, input);
+  }
+  return error;
+}
+
+static const char *explain(const Dump *dump, int error) {
+  if (error == ESTALE && dump->reads_snapshot)
+    return "the snapshot was deleted";
+  if (error == ESTALE)
+    return "the store has changed too much since the command began; write the output to a file, "
+           "or read smaller trees";
+  if (error == ENOMEM || error == EBUSY)
+    return "your commands use too much of the daemon's memory; run fewer at once";
+  const char *explanation = cli_explain(dump->store, error);
+  return explanation != NULL ? explanation : g_strerror(error);
+}
+
+static void print_dump(Dump *dump) {
+  int error = ESTALE;
+  for (guint i = 0; i < TRIES_MAX && error == ESTALE && !dump->has_written; i++)
+    error = scan(dump);
+  if (error > 0)
+    cli_fail(error == ENOENT ? CLI_CODE_FAILED : cli_code(error), "%s: %s: %s", dump->store->path,
+             dump->has_written ? "the output is incomplete" : "cannot read the keys",
+             explain(dump, error));
+  if (error != 0)
+    raise_status(dump, GET_ERROR);
+}
+
+/* ---- The request ---- */
+
+static void add_text(Dump *dump, const char *text) {
+  g_byte_array_append(dump->request, (const guint8 *)text, (guint)strlen(text) + 1);
+}
+
+/* Adds `path` to the request, or reports why it cannot be read. Returns FALSE if it is in another store
+ * than the earlier ones. */
+static gboolean add_path(Dump *dump, const char *path) {
+  g_autoptr(CliPath) found = cli_find(path, CLI_PATH_FOLLOW | CLI_PATH_KEEP_STORE_LINKS);
+  if (found == NULL || cli_refuse_reserved(path, found->key)) {
+    raise_status(dump, GET_ERROR);
+    return TRUE;
+  }
+  if (dump->store == NULL) {
+    dump->store = g_steal_pointer(&found->store);
+    add_text(dump, dump->store->path);
+  } else if (strcmp(found->store->path, dump->store->path) != 0) {
+    cli_fail(CLI_CODE_USAGE, "%s: not in the store at %s; one command can read only one mount",
+             path, dump->store->path);
+    return FALSE;
+  }
+  g_autofree char *key = g_strconcat(found->key, g_str_has_suffix(path, "/") ? "/" : "", NULL);
+  add_text(dump, key);
+  g_ptr_array_add(dump->given, (gpointer)path);
+  return TRUE;
+}
+
+/* Opens the snapshot that `when` means, so that it does not expire, and sets *out_id. Returns -1 after
+ * printing an error. */
+static int open_snapshot(const CliStore *store, const char *when, guint64 *out_id) {
+  g_auto(CliHistory) history = {.command = "get"};
+  g_autofree char *name = g_strdup(when);
+  if (cli_history_find(&history, store->path, 0) != CLI_OK ||
+      cli_history_resolve(&history, &name) != CLI_OK)
+    return -1;
+  g_auto(CliFd) top = cli_history_open(&history, name);
+  if (top < 0) {
+    cli_history_fail(&history, when, errno);
+    return -1;
+  }
+  g_autoptr(json_t) status = cli_history_status(&history);
+  json_t *snapshot = status != NULL ? cli_history_snapshot(status, name) : NULL;
+  if (snapshot == NULL) {
+    if (status != NULL)
+      cli_history_fail(&history, when, ESTALE);
+    return -1;
+  }
+  *out_id = (guint64)cli_number(snapshot, "id");
+  return g_steal_fd(&top);
+}
+
+static void read_paths(Dump *dump, char **paths, QfsScanRequest head, const char *when) {
+  g_byte_array_set_size(dump->request, sizeof head);
+  for (char **path = paths; *path != NULL; path++) {
+    if (!add_path(dump, *path)) {
+      raise_status(dump, GET_ERROR);
+      return;
+    }
+  }
+  if (dump->store == NULL)
+    return;
+  g_auto(CliFd) snapshot = when != NULL ? open_snapshot(dump->store, when, &head.snapshot) : -1;
+  memcpy(dump->request->data, &head, sizeof head);
+  if (when != NULL && snapshot < 0)
+    raise_status(dump, GET_ERROR);
+  else
+    print_dump(dump);
+}
+
+int cli_get_many(char **paths, gboolean is_recursive, const char *when) {
+  g_autoptr(GPtrArray) given = g_ptr_array_new();
+  g_autoptr(GByteArray) request = g_byte_array_new();
+  g_autoptr(GArray) notices = g_array_new(FALSE, FALSE, sizeof(Notice));
+  /* The buffer never moves, and its pages take memory only once they are used. */
+  g_autoptr(GString) out = g_string_sized_new(HELD_BYTES + 8 * READ_BYTES),
+                     key = g_string_new(NULL);
+  g_array_set_clear_func(notices, notice_clear);
+  Dump dump = {.given = given,
+               .request = request,
+               .is_single = paths[1] == NULL,
+               .reads_snapshot = when != NULL,
+               .out = out,
+               .key = key,
+               .notices = notices};
+  read_paths(&dump, paths, (QfsScanRequest){.is_recursive = (guint64)is_recursive}, when);
+  cli_store_free(dump.store);
+  return dump.status;
+}

@@ -1,0 +1,33 @@
+/* get_many.h - the forms of `quorumfs get --json` that read many keys at one point in time, and
+ * the JSON lines that they print.
+ *
+ * Threading: call these functions from the main thread only.
+ */
+#pragma once
+
+#include "fs/util/scan_message.h"
+
+enum { GET_NONE = 1, GET_ERROR = 2 };
+
+/* Prints a line for each of the `paths`, and with `is_recursive` for each key below them. `when` selects
+ * a snapshot, or is NULL. Blocks on the mount and on standard output. Returns the exit status. */
+int cli_get_many(char **paths, gboolean is_recursive, const char *when);
+
+/* ---- Formatting (get_lines.c) ---- */
+
+/* Returns the newly allocated member `expires` for a deadline other than 0. */
+char *cli_get_expires_text(gint64 deadline_ms);
+
+/* A line whose value may arrive in several frames. */
+typedef struct {
+  QfsScanFrame file;
+  gint base64_state, base64_save;
+} CliGetLine;
+
+/* Appends the line for a QFS_SCAN_FILE to `out`, up to the beginning of its value. */
+void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
+                        GString *out);
+/* Appends a part of the value. */
+void cli_get_line_add(CliGetLine *line, const char *data, gsize len, GString *out);
+/* Appends the rest of the line. */
+void cli_get_line_end(CliGetLine *line, GString *out);

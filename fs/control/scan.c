@@ -1,0 +1,496 @@
+/* scan.c - serves .quorumfs/scan: reads files from one read view, and turns them into frames.
+ *
+ * A read that finds the buffer used up refills it. That takes any number of engine requests, one at a
+ * time, and continues on the thread that completes each. A scan whose reader has stalled therefore does
+ * nothing and does not grow.
+ *
+ * Threading: the call that sets `busy` has exclusive access to all other fields.
+ */
+#include "fs/control/scan.h"
+
+#include "fs/control/scan_private.h"
+#include "fs/util/errno_map.h"
+#include "fs/util/scan_message.h"
+#include "fs/util/user_memory.h"
+#include "storage/record/acl.h"
+#include "storage/record/missing.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define BUFFER_BYTES (256u << 10)
+#define PIECE_BYTES (16 * QFS_CHUNK_SIZE)
+/* The charge for the parts of a scan that are not counted. It also limits a user's read views. */
+#define SCAN_BYTES (128u << 10)
+#define UTF8_CHARACTER_MAX 4
+
+typedef enum {
+  SCAN_RECEIVING, /* The client writes its request. */
+  SCAN_OPENING,   /* The read view is to be opened. */
+  SCAN_BETWEEN,   /* The next path is to begin. */
+  SCAN_RESOLVING, /* `path` needs a lookup. */
+  SCAN_WALKING,   /* `tree` has the next file. */
+  SCAN_FETCHING,  /* `file` is an entry of a listing that lacks its value. */
+  SCAN_CHECKING,  /* The large value `file` is read to find out whether it is text. */
+  SCAN_SENDING,   /* The large value `file` is read for the client. */
+  SCAN_ENDED,
+} ScanState;
+
+struct ControlScan {
+  gint busy;    /* Atomic. */
+  gint pending; /* Atomic. The submission and the completion of a request each take 1 from it. */
+  ScanState state;
+  int error; /* The errno value that has ended the scan, or 0. */
+  ScanSource source;
+  gboolean is_trusted;
+  QfsCharge charge;
+
+  GByteArray *request;
+  gboolean is_recursive;
+  gsize next_path; /* The offset of the next path in `request`. */
+  guint n_begun;   /* The number of paths that have begun. */
+  ScanPath *path;
+  ScanTree *tree;  /* NULL unless the current path is a directory. */
+  QfsRecord *file; /* Its chunks are pinned. */
+  guint64 file_at;
+  gboolean is_text;
+
+  GByteArray *frames; /* The frames that are being collected. */
+  GBytes *ready;      /* The frames that the client is reading, from the offset `ready_at` on. */
+  guint64 ready_at;
+
+  /* The read in progress. */
+  QfsControlReadDone done;
+  gpointer user_data;
+  guint64 offset;
+  gsize size;
+  const gint *is_interrupted;
+};
+
+ControlScan *control_scan_new(QfsEngine *engine, const QfsCaller *caller, gboolean is_trusted) {
+  ControlScan *scan = g_new0(ControlScan, 1);
+  scan->source = (ScanSource){.engine = engine, .caller = *caller};
+  scan->source.caller.groups = g_memdup2(caller->groups, caller->n_groups * sizeof *caller->groups);
+  scan->is_trusted = is_trusted;
+  scan->request = g_byte_array_new();
+  scan->frames = g_byte_array_new();
+  scan->ready = qfs_bytes_none();
+  return scan;
+}
+
+static void set_file(ControlScan *scan, const QfsRecord *file) {
+  g_autoptr(QfsRecord) previous = g_steal_pointer(&scan->file);
+  if (file != NULL) {
+    scan->file = qfs_record_ref(file);
+    qfs_engine_pin(scan->source.engine, file->object);
+  }
+  if (previous != NULL)
+    qfs_engine_unpin(scan->source.engine, previous->object);
+}
+
+static void view_closed(QfsRequest *request, gpointer unused) {
+  qfs_request_free(request);
+}
+
+/* Releases everything but the frames. */
+static void end_scan(ControlScan *scan, int error) {
+  scan->state = SCAN_ENDED;
+  scan->error = error;
+  set_file(scan, NULL);
+  g_clear_pointer(&scan->tree, scan_tree_free);
+  g_clear_pointer(&scan->path, scan_path_free);
+  g_clear_pointer(&scan->request, g_byte_array_unref);
+  if (scan->source.is_view) {
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, view_closed, NULL);
+    request->snapshots.action = QFS_SNAPSHOTS_CLOSE_VIEW;
+    request->snapshots.id = scan->source.snapshot;
+    scan->source.is_view = FALSE;
+    qfs_engine_submit(scan->source.engine, request);
+  }
+}
+
+void control_scan_free(ControlScan *scan) {
+  end_scan(scan, 0);
+  g_byte_array_unref(scan->frames);
+  g_bytes_unref(scan->ready);
+  qfs_charge_clear(&scan->charge);
+  g_free(scan->source.caller.groups);
+  g_free(scan);
+}
+
+/* Charges the caller for the scan's memory, or ends the scan if that exceeds the limit. */
+static void charge(ControlScan *scan) {
+  const gsize bytes = SCAN_BYTES + (scan->request != NULL ? scan->request->len : 0) +
+                      scan->frames->len + g_bytes_get_size(scan->ready) +
+                      (scan->tree != NULL ? scan_tree_bytes(scan->tree) : 0);
+  if (!scan->is_trusted &&
+      !qfs_charge_set(&scan->charge, scan->source.caller.uid, bytes, QFS_USER_BYTES_MAX))
+    end_scan(scan, ENOMEM);
+}
+
+/* ---- Frames ---- */
+
+static void add_frame(ControlScan *scan, QfsScanFrame frame, gconstpointer data, gsize len) {
+  const GString *name =
+      scan->tree != NULL && frame.type != QFS_SCAN_DATA ? scan_tree_path(scan->tree) : NULL;
+  frame.path = scan->n_begun - 1;
+  frame.name_len = name != NULL ? (guint32)name->len : 0;
+  frame.data_len = (guint32)len;
+  g_byte_array_append(scan->frames, (const guint8 *)&frame, sizeof frame);
+  if (name != NULL)
+    g_byte_array_append(scan->frames, (const guint8 *)name->str, frame.name_len);
+  g_byte_array_append(scan->frames, data, frame.data_len);
+}
+
+static QfsScanFrame frame_of(const QfsRecord *file) {
+  return (QfsScanFrame){.type = QFS_SCAN_FILE,
+                        .mode = qfs_acl_mode_without(file->xattrs, file->attr.mode),
+                        .timestamp = file->timestamp,
+                        .deadline_ms = qfs_expiry_of(file)};
+}
+
+/* Returns the length of the longest beginning of `data` that is UTF-8 without a NUL byte. */
+static gsize text_length(const char *data, gsize len) {
+  const char *end = data;
+  if (len > 0)
+    g_utf8_validate_len(data, len, &end);
+  return len > 0 ? (gsize)(end - data) : 0;
+}
+
+/* ---- Files ---- */
+
+static void next_file(ControlScan *scan) {
+  set_file(scan, NULL);
+  scan->state = scan->tree != NULL ? SCAN_WALKING : SCAN_BETWEEN;
+}
+
+static void skip_file(ControlScan *scan, int error) {
+  add_frame(scan, (QfsScanFrame){.type = QFS_SCAN_ERROR, .error = (guint32)error}, NULL, 0);
+  next_file(scan);
+}
+
+/* Corruption concerns only one file. Any other failure would repeat itself for the next ones. */
+static void request_failed(ControlScan *scan, QfsStatus status) {
+  if (status == QFS_IO && scan->state != SCAN_SENDING)
+    skip_file(scan, EIO);
+  else
+    end_scan(scan, qfs_status_to_errno(status == QFS_UNKNOWN ? QFS_NO_QUORUM : status));
+}
+
+static int check_file(const ControlScan *scan, const QfsRecord *file) {
+  if (file->kind == QFS_KIND_VALUE && !qfs_access_permits(file, &scan->source.caller, R_OK))
+    return EACCES;
+  return file->is_placeholder || qfs_record_is_lost(file) || qfs_missing_any(file) ? EIO : 0;
+}
+
+/* Sends a file whose record is complete, or begins to read its chunks. */
+static void send_file(ControlScan *scan, const QfsRecord *file) {
+  gsize len;
+  const char *data = g_bytes_get_data(file->tail, &len);
+  const int error = check_file(scan, file);
+  if (error != 0) {
+    skip_file(scan, error);
+  } else if (file->kind == QFS_KIND_VALUE && (file->tail_offset > 0 || len != file->attr.size)) {
+    set_file(scan, file);
+    scan->file_at = 0;
+    scan->state = SCAN_CHECKING;
+  } else {
+    QfsScanFrame frame = frame_of(file);
+    frame.is_text = text_length(data, len) == len;
+    add_frame(scan, frame, data, len);
+    next_file(scan);
+  }
+}
+
+/* JSON has different members for text and other bytes, so the first frame must tell which it is. A
+ * large text is therefore read twice. */
+static void piece_read(ControlScan *scan, GBytes *piece) {
+  gsize len;
+  const char *data = g_bytes_get_data(piece, &len);
+  const gboolean is_last = scan->file_at + len == scan->file->attr.size;
+  const gsize text_len = scan->state == SCAN_CHECKING || scan->is_text ? text_length(data, len) : 0;
+  if (scan->state == SCAN_CHECKING) {
+    scan->is_text = is_last ? text_len == len : text_len > 0 && len - text_len < UTF8_CHARACTER_MAX;
+    if (scan->is_text && !is_last) {
+      scan->file_at += text_len;
+      return;
+    }
+    QfsScanFrame frame = frame_of(scan->file);
+    frame.is_text = (guint32)scan->is_text;
+    frame.continues = TRUE;
+    add_frame(scan, frame, NULL, 0);
+    scan->state = SCAN_SENDING;
+    if (scan->file_at > 0) {
+      scan->file_at = 0;
+      return;
+    }
+  }
+  len = scan->is_text ? text_len : len;
+  scan->file_at += len;
+  const gboolean continues = scan->file_at < scan->file->attr.size;
+  add_frame(scan, (QfsScanFrame){.type = QFS_SCAN_DATA, .continues = (guint32)continues}, data,
+            len);
+  if (!continues)
+    next_file(scan);
+  else if (len == 0)
+    end_scan(scan, EIO);
+}
+
+/* ---- Paths and trees ---- */
+
+static void begin_path(ControlScan *scan) {
+  if (scan->next_path == scan->request->len) {
+    add_frame(scan, (QfsScanFrame){.type = QFS_SCAN_END}, NULL, 0);
+    end_scan(scan, 0);
+    return;
+  }
+  const char *text = (const char *)scan->request->data + scan->next_path;
+  const gsize len = strlen(text);
+  scan->next_path += len + 1;
+  scan->n_begun++;
+  scan->state = SCAN_RESOLVING;
+  const int result = len > QFS_PATH_MAX ? ENAMETOOLONG : scan_path_begin(scan->path, text);
+  if (result != EAGAIN)
+    skip_file(scan, result);
+}
+
+static void send_top(ControlScan *scan, const QfsRecord *dir) {
+  const int error = scan->is_recursive ? scan_tree_check(&scan->source, dir, 0) : EISDIR;
+  if (error != 0) {
+    skip_file(scan, error);
+    return;
+  }
+  scan->tree = scan_tree_new(&scan->source, dir);
+  send_file(scan, dir);
+}
+
+/* The root exists even before it has a record. */
+static QfsRecord *root_without_record(void) {
+  QfsRecord *root = qfs_record_new("");
+  root->kind = QFS_KIND_DIRECTORY;
+  root->attr = (QfsAttr){.mode = S_IFDIR | 0755, .uid = geteuid(), .gid = getegid()};
+  return root;
+}
+
+static void name_looked_up(ControlScan *scan, const QfsRequest *get) {
+  g_autoptr(QfsRecord) file = get->status == QFS_OK ? qfs_record_ref(get->record)
+                              : *get->key == '\0'   ? root_without_record()
+                                                    : NULL;
+  const int result = scan_path_take(scan->path, file);
+  if (result == EAGAIN)
+    return;
+  if (result != 0 || file == NULL)
+    skip_file(scan, result);
+  else if (file->kind == QFS_KIND_DIRECTORY)
+    send_top(scan, file);
+  else
+    send_file(scan, file);
+}
+
+static void send_entry(ControlScan *scan, const QfsRecord *entry) {
+  if (scan_is_due(&scan->source, entry))
+    return;
+  if (qfs_record_is_link(entry) || (!scan->source.is_view && entry->kind == QFS_KIND_VALUE)) {
+    set_file(scan, entry);
+    scan->state = SCAN_FETCHING;
+    return;
+  }
+  send_file(scan, entry);
+  const int error = entry->kind == QFS_KIND_DIRECTORY && !entry->is_placeholder
+                        ? scan_tree_check(&scan->source, entry, scan_tree_path(scan->tree)->len)
+                        : 0;
+  if (error != 0)
+    skip_file(scan, error);
+}
+
+static QfsRequest *walk(ControlScan *scan) {
+  QfsRequest *list = NULL;
+  g_autoptr(QfsRecord) entry = scan_tree_next(scan->tree, &list);
+  if (entry != NULL) {
+    send_entry(scan, entry);
+  } else if (list == NULL) {
+    g_clear_pointer(&scan->tree, scan_tree_free);
+    next_file(scan);
+  }
+  return list;
+}
+
+/* ---- The state machine ---- */
+
+static void parse_request(ControlScan *scan) {
+  const GByteArray *bytes = scan->request;
+  QfsScanRequest head;
+  if (bytes->len <= sizeof head || bytes->data[bytes->len - 1] != '\0') {
+    end_scan(scan, EINVAL);
+    return;
+  }
+  memcpy(&head, bytes->data, sizeof head);
+  const char *mountpoint = (const char *)bytes->data + sizeof head;
+  scan->path = scan_path_new(&scan->source, mountpoint);
+  scan->next_path = sizeof head + strlen(mountpoint) + 1;
+  scan->is_recursive = head.is_recursive != 0;
+  scan->source.snapshot = head.snapshot;
+  scan->state = head.snapshot != 0 ? SCAN_BETWEEN : SCAN_OPENING;
+  if (head.snapshot != 0 && !scan->is_trusted)
+    end_scan(scan, EACCES);
+  else if (head.snapshot >= QFS_SNAPSHOT_VIEW ||
+           (head.snapshot != 0 && qfs_engine_is_multihost(scan->source.engine)))
+    end_scan(scan, EINVAL);
+}
+
+/* Takes one step. Returns the request that the step needs, or NULL if it is complete. */
+static QfsRequest *step(ControlScan *scan) {
+  QfsRequest *request = NULL;
+  switch (scan->state) {
+  case SCAN_RECEIVING:
+    parse_request(scan);
+    break;
+  case SCAN_OPENING:
+    scan->source.now_ms = qfs_engine_now_us(scan->source.engine) / 1000;
+    request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
+    request->snapshots.action = QFS_SNAPSHOTS_OPEN_VIEW;
+    break;
+  case SCAN_BETWEEN:
+    begin_path(scan);
+    break;
+  case SCAN_RESOLVING:
+    request = qfs_request_new(QFS_REQUEST_GET, scan_path_key(scan->path), NULL, NULL);
+    break;
+  case SCAN_WALKING:
+    request = walk(scan);
+    break;
+  case SCAN_FETCHING:
+    request = qfs_request_new(QFS_REQUEST_GET, scan->file->key, NULL, NULL);
+    break;
+  case SCAN_CHECKING:
+  case SCAN_SENDING:
+    request = qfs_request_new(QFS_REQUEST_READ, scan->file->key, NULL, NULL);
+    request->read = (QfsReadRequest){qfs_record_ref(scan->file), scan->file_at, PIECE_BYTES, NULL};
+    break;
+  case SCAN_ENDED:
+    break;
+  }
+  if (request != NULL && !(request->type == QFS_REQUEST_READ && scan->source.is_view))
+    request->snapshot = scan->source.snapshot;
+  return request;
+}
+
+/* Completes the step that has returned `request`. */
+static void take_result(ControlScan *scan, QfsRequest *request) {
+  const QfsStatus status = request->status;
+  if (scan->state == SCAN_WALKING) {
+    scan_tree_take(scan->tree, request);
+    charge(scan);
+    if (status != QFS_OK && scan->state != SCAN_ENDED)
+      request_failed(scan, status);
+  } else if (scan->state == SCAN_OPENING && status != QFS_OK) {
+    end_scan(scan, qfs_status_to_errno(status));
+  } else if (scan->state == SCAN_OPENING) {
+    scan->source.snapshot = request->snapshots.id;
+    scan->source.is_view = TRUE;
+    scan->state = SCAN_BETWEEN;
+  } else if (scan->state == SCAN_RESOLVING && (status == QFS_OK || status == QFS_NOT_FOUND)) {
+    name_looked_up(scan, request);
+  } else if (status != QFS_OK) {
+    /* A listed name is absent only if it is a hard link whose file was lost. */
+    request_failed(scan, status == QFS_NOT_FOUND ? QFS_IO : status);
+  } else if (scan->state == SCAN_FETCHING) {
+    send_file(scan, request->record);
+  } else {
+    piece_read(scan, request->read.data);
+  }
+}
+
+/* ---- Reading ---- */
+
+static gboolean enter(ControlScan *scan) {
+  return g_atomic_int_compare_and_exchange(&scan->busy, FALSE, TRUE);
+}
+
+/* Completes the current read. The reply is sent last, because it can immediately trigger the next
+ * call or the close. */
+static void end_read(ControlScan *scan, int error) {
+  const QfsControlReadDone done = scan->done;
+  gpointer user_data = scan->user_data;
+  GBytes *data = NULL;
+  if (error == 0) {
+    const gsize from = scan->offset - scan->ready_at;
+    data = g_bytes_new_from_bytes(scan->ready, from,
+                                  MIN(scan->size, g_bytes_get_size(scan->ready) - from));
+  }
+  g_atomic_int_set(&scan->busy, FALSE);
+  done(error, data, user_data);
+}
+
+static void refill(ControlScan *scan);
+
+static void request_done(QfsRequest *request, gpointer user_data) {
+  ControlScan *scan = user_data;
+  take_result(scan, request);
+  qfs_request_free(request);
+  if (g_atomic_int_dec_and_test(&scan->pending))
+    refill(scan);
+}
+
+/* A request may complete inside qfs_engine_submit. The loop then continues here, so that the stack does
+ * not grow. */
+static void refill(ControlScan *scan) {
+  while (scan->state != SCAN_ENDED && scan->frames->len < BUFFER_BYTES) {
+    if (scan->is_interrupted != NULL && g_atomic_int_get(scan->is_interrupted)) {
+      end_read(scan, EINTR);
+      return;
+    }
+    QfsRequest *request = step(scan);
+    if (request == NULL)
+      continue;
+    request->done = request_done;
+    request->user_data = scan;
+    g_atomic_int_set(&scan->pending, 2);
+    qfs_engine_submit(scan->source.engine, request);
+    if (!g_atomic_int_dec_and_test(&scan->pending))
+      return;
+  }
+  scan->ready_at = scan->offset;
+  qfs_set_bytes(&scan->ready, g_byte_array_free_to_bytes(scan->frames));
+  scan->frames = g_byte_array_new();
+  if (scan->error == 0)
+    charge(scan);
+  if (scan->error != 0)
+    qfs_set_bytes(&scan->ready, qfs_bytes_none());
+  end_read(scan, scan->error);
+}
+
+void control_scan_read(ControlScan *scan, off_t offset, gsize size, const gint *is_interrupted,
+                       QfsControlReadDone done, gpointer user_data) {
+  if (!enter(scan)) {
+    done(EBUSY, NULL, user_data);
+    return;
+  }
+  scan->done = done;
+  scan->user_data = user_data;
+  scan->offset = (guint64)offset;
+  scan->size = size;
+  scan->is_interrupted = is_interrupted;
+  const guint64 end = scan->ready_at + g_bytes_get_size(scan->ready);
+  if (scan->offset == end)
+    refill(scan);
+  else
+    end_read(scan, scan->offset >= scan->ready_at && scan->offset < end ? 0 : EINVAL);
+}
+
+int control_scan_write(ControlScan *scan, gconstpointer bytes, gsize len) {
+  if (!enter(scan))
+    return EBUSY;
+  const gboolean is_expected = scan->state == SCAN_RECEIVING;
+  if (is_expected && len > QFS_SCAN_REQUEST_MAX - scan->request->len) {
+    end_scan(scan, E2BIG);
+  } else if (is_expected) {
+    g_byte_array_append(scan->request, bytes, (guint)len);
+    charge(scan);
+  }
+  const int error = is_expected ? scan->error : EINVAL;
+  g_atomic_int_set(&scan->busy, FALSE);
+  return error;
+}
