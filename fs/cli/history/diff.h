@@ -36,6 +36,13 @@ typedef struct {
  * may be in any order. If something cannot be compared, prints an error, continues with the rest,
  * and sets *out_status to CLI_FAILED. Otherwise sets it to CLI_OK. */
 GArray *qfs_diff(const CliHistory *history, QfsDiffState from, QfsDiffState to, int *out_status);
-/* Returns a new table that maps the path of a directory, in either state, to the set of its names at or
- * below which something may have changed. Returns NULL, and prints nothing, if that is not known. */
-GHashTable *qfs_diff_touched(const CliHistory *history, QfsDiffState from, QfsDiffState to);
+
+/* The names at or below which something may have changed between two states. */
+typedef struct QfsTouched QfsTouched;
+/* Returns NULL, and prints nothing, if those names are not known. */
+QfsTouched *qfs_diff_touched(const CliHistory *history, QfsDiffState from, QfsDiffState to);
+void qfs_touched_free(QfsTouched *touched);
+/* Returns a new list of the borrowed names in the directory with the paths `from` and `to` in the two
+ * states. If those are different directories, clears *out_is_known, because any name may differ. */
+GList *qfs_touched_names(const QfsTouched *touched, const char *from, const char *to,
+                         gboolean *out_is_known);
