@@ -130,6 +130,8 @@ start_nodes
 within 60 is_recorded
 truncate -s 2 "$mnt/counter"
 is "$(page_of "$mnt/counter" 0)" EIO "a truncation that cuts nothing leaves a small file unreadable"
+remount || exit 1
+fails_with 1 "Input/output error" "the first open does not put its old bytes into the page cache" cat "$mnt/counter"
 rm "$mnt/counter"
 
 # ---- a truncation that an outage has postponed ----
