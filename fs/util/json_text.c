@@ -91,9 +91,11 @@ char *qfs_json_text(json_t *value, gboolean pretty) {
    * that occur outside strings. */
   GString *text = g_string_new(NULL);
   gboolean is_in_string = FALSE, is_escaped = FALSE;
-  for (const char *at = json; *at != '\0'; at = g_utf8_next_char(at)) {
+  for (char *at = json; *at != '\0'; at = g_utf8_next_char(at)) {
     const gunichar c = g_utf8_get_char(at);
     is_in_string ^= c == '"' && !is_escaped;
+    for (guint i = 1; is_escaped && c == 'u' && i <= 4; i++) /* Jansson writes upper case. */
+      at[i] = g_ascii_tolower(at[i]);
     is_escaped = c == '\\' && !is_escaped;
     if (pretty && c == ':' && !is_in_string) /* Scripts search status.json for "NAME" : VALUE. */
       g_string_append_c(text, ' ');
