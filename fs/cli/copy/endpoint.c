@@ -128,8 +128,10 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
   g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
   /* Programs that delete unused files rely on the access times of a store that keeps them. */
   struct statvfs st;
+  g_autoptr(json_t) status = cli_read_status(source->mounted, NULL);
   const gboolean has_atimes =
-      fstatvfs(source->mounted->root, &st) == 0 && (st.f_flag & ST_NOATIME) == 0;
+      g_strcmp0(qfs_json_get_text(status, "saved_atime", NULL), "relatime") == 0 ||
+      (fstatvfs(source->mounted->root, &st) == 0 && (st.f_flag & ST_NOATIME) == 0);
   target->options = g_strconcat(inherited, has_atimes ? ",relatime," : ",", given, NULL);
 }
 

@@ -49,6 +49,7 @@ edit '/^atime=/d'
 is "$(behaviour)" "updated relatime" "a store without a saved choice keeps access times"
 again noatime
 is "$(behaviour)" "unchanged noatime" "noatime overrides that"
+is "$(behaviour_of_copy)" "updated relatime" "a copy takes the saved choice, whatever this mount's option"
 again
 is "$(behaviour)" "updated relatime" "that option is not saved"
 edit 's/^atime=.*/atime=off/'
