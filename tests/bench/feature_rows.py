@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from operator import methodcaller
 
 from feature_cost import Task
-from feature_sides import Passthrough, Redis, Side, Step
+from feature_sides import Etcd, Passthrough, Redis, Side, Step
 
 BOTH, EMBEDDED, ETCD = ("embedded", "etcd"), ("embedded",), ("etcd",)
 PASSTHROUGH = "passthrough"
@@ -399,6 +399,19 @@ BULK_COMMANDS = [
         Task([holds(tree="$M/.quorumfs/snapshots/first/t")], [], [SNAPSHOT, CHANGE_FIVE], pause_s=0),
         [Rival("ext4", Task([holds()], []))],
         EMBEDDED,
+    ),
+    Row(
+        "get-tree",
+        "get --json --recursive",
+        FILE,
+        Task(["$QFS get --json --recursive $M/t >out"], [lines("grep '\"value' out")], pause_s=0),
+        [
+            Rival(
+                "etcdctl get --prefix",
+                Task(["$ETCDCTL get --prefix t/ -w json >out"], [lines("grep -o '\"value\":' out")]),
+                Etcd,
+            )
+        ],
     ),
     Row("undelete", "undelete of a tree", FILE, Task(["$QFS undelete $M/t"], [holds()], [REMOVE]), CP_TREE),
     Row(

@@ -9,13 +9,17 @@ directory, with these variables and those that it is given:
     $OPTIONS  the mount options of the store
     $TARGET   the mount point of a second store, after mount_target()
     $REDIS    redis-cli with the address of the server
+    $ETCDCTL  etcdctl with the address of the server
 """
 
+import base64
+import json
 import os
 import signal
 import subprocess
 import tempfile
 import time
+import urllib.request
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
@@ -211,6 +215,22 @@ class Embedded(Side):
 class EtcdMember(peers.Etcd):
     members = 1
     flags = ["--election-timeout=500"]  # This only shortens the start.
+
+
+class Etcd(Side):
+    """An etcd of one member. A tree is stored under the keys t/DIRECTORY/NAME."""
+
+    def start(self, has_tree: bool) -> None:
+        super().start(has_tree)
+        member = EtcdMember(str(self.data), None)
+        self.start_helper(member)
+        self.environment.update(ETCDCTL_API="3", ETCDCTL="etcdctl --command-timeout 10m --endpoints " + member.urls[0])
+        for directory in self.root.glob("t/*"):
+            pairs = [(bytes(path.relative_to(self.root)), path.read_bytes()) for path in directory.iterdir()]
+            puts = [{"key": base64.b64encode(k).decode(), "value": base64.b64encode(v).decode()} for k, v in pairs]
+            body = json.dumps({"success": [{"requestPut": put} for put in puts]}).encode()
+            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            opener.open(member.urls[0] + "/v3/kv/txn", body, STEP_S).close()
 
 
 class OverEtcd(Embedded):
