@@ -13,32 +13,37 @@ char *cli_get_expires_text(gint64 deadline_ms) {
   return g_strdup_printf("%s.%03dZ", second, (int)(deadline_ms % 1000));
 }
 
-static void append_escape(GString *out, guchar c) {
+#define ESCAPE_MAX 6
+#define BLOCK_BYTES 4096
+
+/* Writes the JSON escape of the character `c` to `to`, and returns its end. */
+static char *write_escape(char *to, guchar c) {
   static const char letters[] = {['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f',
                                  ['\r'] = 'r', ['"'] = '"',  ['\\'] = '\\'};
   static const char digits[] = "0123456789abcdef";
   if (c < sizeof letters && letters[c] != '\0')
-    g_string_append_len(out, (const char[]){'\\', letters[c]}, 2);
-  else
-    g_string_append_len(out, (const char[]){'\\', 'u', '0', '0', digits[c >> 4], digits[c & 15]},
-                        6);
+    return mempcpy(to, (const char[]){'\\', letters[c]}, 2);
+  return mempcpy(to, (const char[]){'\\', 'u', '0', '0', digits[c >> 4], digits[c & 15]},
+                 ESCAPE_MAX);
 }
 
 /* Appends whole UTF-8 characters as part of a JSON string. U+007F to U+009F are escaped too, because a
- * terminal would interpret them. */
+ * terminal would interpret them. A GString is too slow for single characters, so they are collected. */
 static void append_text(GString *out, const char *text, gsize len) {
-  gsize from = 0;
-  for (gsize i = 0; i < len; i++) {
-    const guchar c = (guchar)text[i];
-    const gboolean is_c1 = c == 0xc2 && i + 1 < len && (guchar)text[i + 1] < 0xa0;
-    if (c >= ' ' && c != '"' && c != '\\' && c != 0x7f && !is_c1)
-      continue;
-    g_string_append_len(out, text + from, (gssize)(i - from));
-    i += (gsize)is_c1;
-    append_escape(out, (guchar)text[i]);
-    from = i + 1;
+  char block[ESCAPE_MAX * BLOCK_BYTES];
+  for (gsize i = 0; i < len;) {
+    char *to = block;
+    for (const gsize end = MIN(len, i + BLOCK_BYTES); i < end; i++) {
+      const guchar c = (guchar)text[i];
+      if (c < ' ' || c == '"' || c == '\\' || c == 0x7f)
+        to = write_escape(to, c);
+      else if (c == 0xc2 && i + 1 < len && (guchar)text[i + 1] < 0xa0)
+        to = write_escape(to, (guchar)text[++i]);
+      else
+        *to++ = (char)c;
+    }
+    g_string_append_len(out, block, to - block);
   }
-  g_string_append_len(out, text + from, (gssize)(len - from));
 }
 
 void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
