@@ -372,7 +372,7 @@ static QfsRequest *step(ControlScan *scan) {
   case SCAN_ENDED:
     break;
   }
-  if (request != NULL && !(request->type == QFS_REQUEST_READ && scan->source.is_view))
+  if (request != NULL)
     request->snapshot = scan->source.snapshot;
   return request;
 }

@@ -91,6 +91,9 @@ typedef struct {
    * wait for that. See gc/tombstone_gc.h. */
   gboolean (*purge_for_space)(QfsCoordinator *c, guint node, gint64 since_us);
 
+  /* See history/read_view.h. */
+  gboolean (*read_view_is_open)(const QfsCoordinator *c, guint64 id);
+
   /* ---- Queries about the jobs that can delay a change of view. They have no side effects. ---- */
   /* See recovery/catchup.h. */
   gboolean (*catchup_ready)(const QfsCoordinator *c, const QfsPeer *peer);

@@ -92,6 +92,10 @@ static GList *find_view(const QfsCoordinator *c, guint64 id) {
   return link;
 }
 
+gboolean qfs_read_view_is_open(const QfsCoordinator *c, guint64 id) {
+  return find_view(c, id) != NULL;
+}
+
 static void end_view(QfsCoordinator *c, GList *link) {
   g_autofree ReadView *view = link->data;
   ReadView *older = link->prev != NULL ? link->prev->data : NULL;

@@ -24,6 +24,9 @@ void qfs_op_close_read_view(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_get_in_read_view(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_list_in_read_view(QfsCoordinator *c, QfsRequest *request);
 
+/* Returns TRUE until the read view has ended. The chunks of its versions stay for that long. */
+gboolean qfs_read_view_is_open(const QfsCoordinator *c, guint64 id);
+
 /* The listeners of version_replaced, out_of_space and losses_accepted (core/listeners.h). */
 void qfs_read_views_save(QfsCoordinator *c, const char *key, const QfsRecord *replaced);
 void qfs_read_views_release_chunks(QfsCoordinator *c);

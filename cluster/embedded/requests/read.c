@@ -81,6 +81,13 @@ static void trash_entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *
   qfs_op_unref(c, op);
 }
 
+/* Returns QFS_OK if the request's snapshot or read view is still readable. */
+static QfsStatus use_snapshot(QfsCoordinator *c, const QfsRequest *request) {
+  if (qfs_is_in_read_view(request))
+    return c->listeners->read_view_is_open(c, request->snapshot) ? QFS_OK : QFS_STALE;
+  return qfs_history_use_snapshot(c, request->snapshot);
+}
+
 /* Answers a READ or SEEK, or fails it with QFS_STALE if the version's rows may be gone.
  * `met_newer` means that a row of a newer write may have replaced one of this version. The rows
  * of a historical version stay for as long as its snapshot or trash entry exists. */
@@ -95,7 +102,7 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
     qfs_fetch_confirmed(c, key, trash_entry_fetched, qfs_op_ref(op));
     return;
   }
-  end_with(c, op, request->snapshot != 0 ? qfs_history_use_snapshot(c, request->snapshot) : QFS_OK);
+  end_with(c, op, request->snapshot != 0 ? use_snapshot(c, request) : QFS_OK);
 }
 
 /* Returns TRUE if garbage collection may have discarded chunk rows of this version. */
@@ -164,8 +171,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     if (request->snapshot == 0)
       qfs_fetch_confirmed(c, record->key, loss_compared, qfs_op_ref(op));
     else
-      qfs_op_finish(
-          c, op, qfs_history_use_snapshot(c, request->snapshot) == QFS_STALE ? QFS_STALE : QFS_IO);
+      qfs_op_finish(c, op, use_snapshot(c, request) == QFS_STALE ? QFS_STALE : QFS_IO);
   } else {
     request->read.data = qfs_layout_assemble(record, request->read.offset, request->read.length,
                                              read->chunks, read->count);

@@ -42,6 +42,14 @@ static QfsRequest *get_request(guint64 view, const char *key) {
   return request;
 }
 
+static QfsRequest *read_request(guint64 view, const QfsRecord *version) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, version->key, NULL, NULL);
+  request->snapshot = view;
+  request->read.version = qfs_record_ref(version);
+  request->read.length = version->attr.size;
+  return request;
+}
+
 static QfsRequest *list_request(guint64 view, const char *after, guint limit) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
   request->snapshot = view;
@@ -62,9 +70,7 @@ static char *get_in(Harness *harness, guint64 view, const char *key) {
   char *value = NULL;
   if (get->status != QFS_NOT_FOUND) {
     g_assert_cmpint(get->status, ==, QFS_OK);
-    QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, get->record->key, NULL, NULL);
-    read->read.version = qfs_record_ref(get->record);
-    read->read.length = get->record->attr.size;
+    QfsRequest *read = read_request(view, get->record);
     g_assert_cmpint(ask(harness, read)->status, ==, QFS_OK);
     value = text_of(read->read.data);
     qfs_request_free(read);
@@ -257,6 +263,27 @@ static void test_large_values_stay_readable(void) {
   harness_free(harness);
 }
 
+static void test_filled_hole_stays_empty(void) {
+  Harness *harness = harness_new(5, 3);
+  put(harness, "sparse", "");
+  QfsRequest *end = harness_put_request("sparse", "end"),
+             *start = harness_put_request("sparse", "start");
+  end->flags.write = start->flags.write = 0;
+  end->write.offset = LARGE_BYTES;
+  g_assert_cmpint(harness_wait(harness, end), ==, QFS_OK);
+  const guint64 view = open_view(harness);
+  g_assert_cmpint(harness_wait(harness, start), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  assert_shows(harness, view, "sparse", "");
+
+  QfsRequest *get = ask(harness, get_request(view, "sparse"));
+  QfsRequest *read = read_request(view, get->record);
+  qfs_request_free(get);
+  close_view(harness, view);
+  g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
+  harness_free(harness);
+}
+
 static void test_full_disk_ends_view(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *large = g_strnfill(LARGE_BYTES, 'o');
@@ -304,6 +331,7 @@ void add_read_views_scenarios(void) {
   harness_add("/read-views/transaction-is-whole", test_transaction_is_whole);
   harness_add("/read-views/timed-out-change-is-awaited", test_timed_out_change_is_awaited);
   harness_add("/read-views/large-values-stay-readable", test_large_values_stay_readable);
+  harness_add("/read-views/filled-hole-stays-empty", test_filled_hole_stays_empty);
   harness_add("/read-views/full-disk-ends-view", test_full_disk_ends_view);
   harness_add("/read-views/memory-limit-ends-oldest-view", test_memory_limit_ends_oldest_view);
 }
