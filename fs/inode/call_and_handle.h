@@ -49,6 +49,7 @@ struct QfsCall {
   gint has_signal;     /* Atomic: set when the kernel has reported a signal for the caller. */
   gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
   gint64 give_up_us;   /* Time at which a signal ends the wait, or 0. Only the timer uses it. */
+  int error;           /* The errno value with which the call has failed, or 0. */
   int early_error;     /* The errno value with which an abandoned call is answered. */
   guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
 

@@ -19,6 +19,7 @@ fs_sources += files(
   'recheck.c',
   'replica_keys.c',
   'statfs.c',
+  'txn_command.c',
   'write.c',
   'xattr.c',
   'xattr_stored.c',
