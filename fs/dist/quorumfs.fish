@@ -87,13 +87,15 @@ function __quorumfs_arguments
         case 'config*'
             quorumfs config --help | string replace -rf '^  ([a-z_]+)[=,].*' '$1='
             set -q arguments[1]; or __fish_complete_directories $token
+        case txn(seq 1 600)
+            printf '%s\n' check put load delete ttl mode
         case snapshot0
             printf '%s\n' create list delete
         case partition1
             echo heal
         case lock1
             __fish_complete_command
-        case put0 'get*' delete0 'undelete*' log0 diff1 diff2 'restore*' watch0 'lock*'
+        case put0 'get*' delete0 'undelete*' log0 diff1 diff2 'restore*' watch0 'lock*' import1
             __quorumfs_paths "$token"
         case 'takeover*'
         case 'with*'

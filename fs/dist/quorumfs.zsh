@@ -81,6 +81,8 @@ _quorumfs() {
     [[ $words[2] != *[/.]* ]] || specs+=(':store:_directories')
     specs+=(':action:(create list delete)' '*:store:_directories')
     ;;
+  txn) specs+=('(-)1:directory:_directories' '*:step:(check put load delete ttl mode)') ;;
+  import) specs+=('1:directory:_directories' '2:file:_files') ;;
   diff) specs+=('1:snapshot:' '*:path:_files') ;;
   get | undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;

@@ -19,6 +19,7 @@ import urllib.parse
 
 PROGRAM, MOUNT, WORK, MAN_PAGE = sys.argv[1:]
 KEY, OUTSIDE, SECOND, TARGET = f"{MOUNT}/key", f"{WORK}/outside", f"{WORK}/second", f"{WORK}/target"
+LINES = f"{WORK}/lines"
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("QUORUMFS", "NO_COLOR")}
 ENVIRONMENT.update(TZ="IST-5:30", TERM="xterm")
 SERIAL = itertools.count()
@@ -97,6 +98,11 @@ def with_key():
     write(KEY, "x" * 3000)
 
 
+def with_lines():
+    with_key()
+    write(LINES, '{"key": "key", "value": "imported"}')
+
+
 def with_deleted_keys():
     for path in KEY, KEY + "2":
         write(path, "old")
@@ -157,6 +163,8 @@ COMMANDS = {
     "put": Command([f"{OUTSIDE}/key", "value"], [(CHANGES, nothing, [KEY, "value"])]),
     "get": Command([f"{OUTSIDE}/key"], [(READS, with_key, [KEY])]),
     "delete": Command([f"{OUTSIDE}/key"], [(DISCARDS, with_key, [KEY])]),
+    "txn": Command([OUTSIDE, "put", "key", "value"], [(DISCARDS, with_key, [MOUNT, "put", "key", "value"])]),
+    "import": Command([OUTSIDE, LINES], [(DISCARDS, with_lines, [MOUNT, LINES])]),
     "undelete": Command(
         [f"{OUTSIDE}/key"],
         [(CHANGES, with_history, [KEY, KEY + "2"]), (READS, with_history, ["--list", KEY, KEY + "2"])],

@@ -1,0 +1,55 @@
+/* entry.h - the input of `txn` and `import`: what is to happen to each key below a directory.
+ *
+ * Errors: a function that returns an exit status or FALSE has printed its error.
+ */
+#pragma once
+
+#include "fs/cli/common/cli.h"
+#include "fs/cli/common/rpc.h"
+
+typedef enum { CLI_ENTRY_VALUE, CLI_ENTRY_DIRECTORY, CLI_ENTRY_SYMLINK } CliEntryType;
+
+typedef struct {
+  char *key; /* Relative to the command's directory. */
+  CliEntryType type;
+  CliAction action; /* A directory or symbolic link has the verb of a put. */
+  GBytes *value;    /* The value of a put or the target of a link; otherwise NULL. */
+  /* Why the input cannot be stored under this name, or NULL. */
+  const char *objection;
+} CliEntry;
+
+/* Returns a new array that owns its CliEntries. */
+GPtrArray *cli_entries_new(void);
+/* Adds an entry that neither checks nor changes anything yet. Takes ownership of `key`. */
+CliEntry *cli_entries_add(GPtrArray *entries, char *key);
+/* Parses octal permission bits, of which only a directory may have the sticky bit. */
+gboolean cli_entry_parse_mode(CliEntry *entry, const char *text);
+/* Prints an entry as the line of JSON that cli_read_entries takes. */
+gboolean cli_entry_print(const CliEntry *entry);
+
+/* ---- steps.c ---- */
+
+/* Adds the entries of the steps of `txn` in `words`. Returns an exit status. */
+int cli_parse_steps(char **words, GPtrArray *entries);
+
+/* ---- formats.c ---- */
+
+/* What becomes of the member "timestamp". */
+typedef enum { CLI_TIMESTAMPS_IGNORE, CLI_TIMESTAMPS_KEEP, CLI_TIMESTAMPS_CHECK } CliTimestamps;
+
+typedef struct {
+  CliTimestamps timestamps;
+  gboolean takes_exports; /* The exports of Consul and etcdctl are accepted. */
+  guint64 keys_max;       /* Reading stops after one entry more than this. */
+  /* Outputs: the etcd keys that were skipped for their leases, and Consul's keys with flags. */
+  guint64 leased, flagged;
+} CliReading;
+
+/* Adds the entries of the JSON that `fd` yields. `name` stands for it in messages. Returns an exit status. */
+int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *entries);
+
+/* ---- names.c ---- */
+
+/* Prints an error for each entry that has an objection or whose key cannot be a file below `top`, which
+ * is relative to the mount point. Returns TRUE if there is none. */
+gboolean cli_check_names(const GPtrArray *entries, const char *top);

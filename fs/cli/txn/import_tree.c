@@ -1,0 +1,287 @@
+/* import_tree.c - checks and creates the directories and links of an import. See import_tree.h. */
+#include "fs/cli/txn/import_tree.h"
+
+#include "fs/cli/history/compare.h"
+#include "storage/record/hash.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+typedef struct {
+  char *key;             /* Relative to the top, for which it is empty. */
+  const CliEntry *entry; /* NULL if the input only implies the directory. */
+  gboolean is_needed;    /* FALSE if only deletions lie below it. */
+  /* Maps the names of the input in this directory to their types (DT_*), or to DT_UNKNOWN for a deletion. */
+  GHashTable *types;
+  guint64 ino; /* 0 while the directory is not known to exist. */
+} Directory;
+
+struct CliTree {
+  CliPath *top;
+  GHashTable *by_key;
+  GPtrArray *directories; /* Parents come first. */
+};
+
+CliPath *cli_find_top(const char *path) {
+  g_autoptr(CliPath) top = cli_find(path, CLI_PATH_CHANGES | CLI_PATH_FOLLOW);
+  if (top == NULL || cli_refuse_reserved(path, top->key))
+    return NULL;
+  const int error = top->error == 0 && !S_ISDIR(top->st.stx_mode) ? ENOTDIR
+                    : cli_rpc_is_too_long(top->key)               ? ENAMETOOLONG
+                                                                  : top->error;
+  if (error == 0 || error == ENOENT)
+    return g_steal_pointer(&top);
+  cli_rpc_failed_in_store(top->store, path, error);
+  return NULL;
+}
+
+/* ---- Planning ---- */
+
+static void directory_free(gpointer data) {
+  Directory *directory = data;
+  g_free(directory->key);
+  g_hash_table_unref(directory->types);
+  g_free(directory);
+}
+
+static const char *name_of(const char *key) {
+  const char *slash = strrchr(key, '/');
+  return slash != NULL ? slash + 1 : key;
+}
+
+static char *parent_of(const char *key) {
+  return g_strndup(key, (gsize)MAX(name_of(key) - key - 1, 0));
+}
+
+static Directory *plan_directory(CliTree *tree, const char *key, gboolean is_needed);
+
+static void plan_name(CliTree *tree, const char *key, guint type) {
+  g_autofree char *above = parent_of(key);
+  Directory *parent = plan_directory(tree, above, type != DT_UNKNOWN);
+  g_hash_table_insert(parent->types, (gpointer)name_of(key), GUINT_TO_POINTER(type));
+}
+
+static Directory *plan_directory(CliTree *tree, const char *key, gboolean is_needed) {
+  Directory *directory = g_hash_table_lookup(tree->by_key, key);
+  const gboolean is_new = directory == NULL;
+  if (is_new) {
+    directory = g_new(Directory, 1);
+    *directory =
+        (Directory){.key = g_strdup(key), .types = g_hash_table_new(qfs_str_hash, g_str_equal)};
+  }
+  if (*key != '\0' && (is_new || is_needed > directory->is_needed)) {
+    g_autofree char *above = parent_of(key);
+    g_hash_table_insert(plan_directory(tree, above, is_needed)->types,
+                        (gpointer)name_of(directory->key), GUINT_TO_POINTER(DT_DIR));
+  }
+  if (is_new) {
+    g_hash_table_insert(tree->by_key, directory->key, directory);
+    g_ptr_array_add(tree->directories, directory);
+  }
+  directory->is_needed |= is_needed;
+  return directory;
+}
+
+CliTree *cli_tree_new(CliPath *top, const GPtrArray *entries) {
+  CliTree *tree = g_new(CliTree, 1);
+  *tree = (CliTree){top, g_hash_table_new(qfs_str_hash, g_str_equal),
+                    g_ptr_array_new_with_free_func(directory_free)};
+  plan_directory(tree, "", TRUE);
+  for (guint i = 0; i < entries->len; i++) {
+    const CliEntry *entry = entries->pdata[i];
+    if (entry->type == CLI_ENTRY_DIRECTORY)
+      plan_directory(tree, entry->key, TRUE)->entry = entry;
+    else
+      plan_name(tree, entry->key,
+                entry->action.verb != CLI_VERB_PUT ? DT_UNKNOWN
+                : entry->type == CLI_ENTRY_SYMLINK ? DT_LNK
+                                                   : DT_REG);
+  }
+  return tree;
+}
+
+void cli_tree_free(CliTree *tree) {
+  g_hash_table_unref(tree->by_key);
+  g_ptr_array_unref(tree->directories);
+  g_free(tree);
+}
+
+/* ---- Checking ---- */
+
+static int open_directory(const CliTree *tree, const char *key, int flags) {
+  g_autofree char *path = g_build_filename(tree->top->key, key, NULL);
+  return cli_open_below(tree->top->store->root, path, flags | O_DIRECTORY);
+}
+
+static int fail_at(const CliTree *tree, const char *key, int error) {
+  g_autofree char *path = g_build_filename(tree->top->absolute, key, NULL);
+  return cli_rpc_failed_in_store(tree->top->store, path, error);
+}
+
+static Directory *directory_above(const CliTree *tree, const char *key) {
+  g_autofree char *above = parent_of(key);
+  return g_hash_table_lookup(tree->by_key, above);
+}
+
+static const char *describe(guint type) {
+  return type == DT_DIR   ? "a directory"
+         : type == DT_LNK ? "a symbolic link"
+         : type == DT_REG ? "a regular file"
+                          : "a special file";
+}
+
+/* Returns FALSE after printing an error if the input cannot take the place of the file `name`. */
+static gboolean check_name(const CliTree *tree, const Directory *directory, const char *name,
+                           guint type) {
+  gpointer planned;
+  if (!g_hash_table_lookup_extended(directory->types, name, NULL, &planned))
+    return TRUE;
+  const guint wanted = GPOINTER_TO_UINT(planned);
+  if (wanted == type || (wanted == DT_UNKNOWN && type != DT_DIR))
+    return TRUE;
+  g_autofree char *path = g_build_filename(tree->top->absolute, directory->key, name, NULL);
+  cli_fail(CLI_CODE_NOT_A_KEY, "%s: %s is %s, but the input %s%s", cli_run.command, path,
+           describe(type), wanted == DT_UNKNOWN ? "deletes it" : "makes it ",
+           wanted == DT_UNKNOWN ? "" : describe(wanted));
+  return FALSE;
+}
+
+static int check_directory(const CliTree *tree, Directory *directory) {
+  g_auto(CliFd) fd = open_directory(tree, directory->key, O_PATH);
+  struct stat st;
+  if (fd < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
+    return CLI_OK; /* The listing of its parent has reported a file in its place. */
+  if (fd < 0 || fstat(fd, &st) != 0)
+    return fail_at(tree, directory->key, errno);
+  directory->ino = st.st_ino;
+  /* A user may be allowed to add files to a directory that they cannot list. */
+  g_autofree char *path = qfs_descriptor_path(fd);
+  DIR *listing = g_hash_table_size(directory->types) > 0 ? opendir(path) : NULL;
+  if (listing == NULL)
+    return CLI_OK;
+  int status = CLI_OK;
+  for (const struct dirent *file; (file = readdir(listing)) != NULL;)
+    if (file->d_type != DT_UNKNOWN && !check_name(tree, directory, file->d_name, file->d_type))
+      status = CLI_FAILED;
+  closedir(listing);
+  return status;
+}
+
+int cli_tree_check(CliTree *tree) {
+  int status = CLI_OK;
+  for (guint i = 0; i < tree->directories->len; i++) {
+    Directory *directory = tree->directories->pdata[i];
+    if ((i == 0 || directory_above(tree, directory->key)->ino != 0) &&
+        check_directory(tree, directory) != CLI_OK)
+      status = CLI_FAILED;
+  }
+  return status;
+}
+
+/* ---- Changing ---- */
+
+static gboolean has_mode(const Directory *directory) {
+  return directory->entry != NULL && directory->entry->action.has_mode;
+}
+
+/* Notes the directory's inode number, and gives it its mode plus the bits `added`. The set-group-ID bit
+ * stays. Returns 0 or an errno value. */
+static int set_mode(const CliTree *tree, Directory *directory, mode_t added,
+                    gboolean *out_has_changed) {
+  g_auto(CliFd) fd = open_directory(tree, directory->key, O_PATH);
+  struct stat st;
+  if (fd < 0 || fstat(fd, &st) != 0)
+    return errno;
+  directory->ino = st.st_ino;
+  if (!has_mode(directory))
+    return 0;
+  const gboolean is_owner = st.st_uid == geteuid();
+  const mode_t mode =
+      directory->entry->action.mode | (is_owner ? added : 0) | (st.st_mode & S_ISGID);
+  g_autofree char *path = qfs_descriptor_path(fd);
+  if (mode != (st.st_mode & ALLPERMS) && chmod(path, mode) != 0)
+    return errno;
+  *out_has_changed |= mode != (st.st_mode & ALLPERMS);
+  return 0;
+}
+
+/* Returns 0 or an errno value. */
+static int create(const CliTree *tree, const Directory *directory) {
+  CliPath *top = tree->top;
+  if (*directory->key == '\0') {
+    const int error = top->error == ENOENT ? cli_rpc_make_parents(top) : ENOENT;
+    return error != 0                                                   ? error
+           : mkdirat(top->dir, top->rest, 0777) == 0 || errno == EEXIST ? 0
+                                                                        : errno;
+  }
+  g_auto(CliFd) parent = open_directory(tree, directory_above(tree, directory->key)->key, O_PATH);
+  const mode_t mode = has_mode(directory) ? directory->entry->action.mode | S_IRWXU : 0777;
+  return parent >= 0 && (mkdirat(parent, name_of(directory->key), mode) == 0 || errno == EEXIST)
+             ? 0
+             : errno;
+}
+
+int cli_tree_create(CliTree *tree, gboolean sets_old_modes, gboolean *out_has_changed) {
+  for (guint i = 0; i < tree->directories->len; i++) {
+    Directory *directory = tree->directories->pdata[i];
+    const gboolean is_missing = directory->ino == 0;
+    if (!is_missing && !sets_old_modes)
+      directory->entry = NULL;
+    if (!directory->is_needed || (!is_missing && !has_mode(directory)))
+      continue;
+    int error = is_missing ? create(tree, directory) : 0;
+    *out_has_changed |= is_missing && (error == 0 || error == ETIMEDOUT);
+    if (error == 0)
+      error = set_mode(tree, directory, S_IRWXU, out_has_changed);
+    if (error != 0)
+      return fail_at(tree, directory->key, error);
+  }
+  return CLI_OK;
+}
+
+CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry) {
+  g_autofree char *path = g_build_filename(tree->top->key, entry->key, NULL);
+  CliAnchor anchor = {.ino = directory_above(tree, entry->key)->ino};
+  for (const char *at = path; *at != '\0'; at++)
+    anchor.depth += *at == '/';
+  return anchor;
+}
+
+int cli_tree_link(const CliTree *tree, const CliEntry *entry) {
+  const char *name = name_of(entry->key);
+  g_autofree char *target =
+      g_strndup(g_bytes_get_data(entry->value, NULL), g_bytes_get_size(entry->value));
+  g_auto(CliFd) dir = open_directory(tree, directory_above(tree, entry->key)->key, O_PATH);
+  if (dir < 0)
+    return fail_at(tree, entry->key, errno);
+  char present[PATH_MAX] = "";
+  if (readlinkat(dir, name, present, sizeof present - 1) < 0)
+    return symlinkat(target, dir, name) == 0 ? CLI_OK : fail_at(tree, entry->key, errno);
+  if (strcmp(present, target) == 0)
+    return CLI_OK;
+  g_autofree char *draft = g_strdup_printf(".quorumfs-import-%08x", g_random_int());
+  if (symlinkat(target, dir, draft) != 0)
+    return fail_at(tree, entry->key, errno);
+  if (renameat(dir, draft, dir, name) == 0)
+    return CLI_OK;
+  const int status = fail_at(tree, entry->key, errno);
+  unlinkat(dir, draft, 0);
+  return status;
+}
+
+int cli_tree_finish(CliTree *tree) {
+  for (guint i = tree->directories->len; i-- > 0;) {
+    Directory *directory = tree->directories->pdata[i];
+    gboolean has_changed = FALSE;
+    const int error = has_mode(directory) && (directory->entry->action.mode & S_IRWXU) != S_IRWXU
+                          ? set_mode(tree, directory, 0, &has_changed)
+                          : 0;
+    if (error != 0)
+      return fail_at(tree, directory->key, error);
+  }
+  return CLI_OK;
+}

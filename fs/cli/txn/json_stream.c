@@ -1,0 +1,137 @@
+/* json_stream.c - feeds Jansson from a buffer, and takes back what it has not used. See json_stream.h. */
+#include "fs/cli/txn/json_stream.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define BUFFER_BYTES (1 << 16)
+/* Enough for a value of 1 GiB in base64. Jansson counts bytes in an int. */
+#define VALUE_BYTES_MAX (3u << 29)
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+
+struct CliJsonStream {
+  int fd;
+  const char *name;
+  char buffer[BUFFER_BYTES];
+  gsize at, end;    /* The unread part of the buffer. */
+  guint64 newlines; /* Their number before the buffer's offset `counted`. */
+  gsize counted;
+  guint64 line; /* The line on which the last value begins. */
+  gsize served; /* How many bytes Jansson has got for that value. */
+  int error;
+};
+
+CliJsonStream *cli_json_stream_new(int fd, const char *name) {
+  CliJsonStream *stream = g_new0(CliJsonStream, 1);
+  stream->fd = fd;
+  stream->name = name;
+  return stream;
+}
+
+static void count_lines(CliJsonStream *stream) {
+  for (; stream->counted < stream->at; stream->counted++)
+    stream->newlines += stream->buffer[stream->counted] == '\n';
+}
+
+/* Returns TRUE once the buffer has `wanted` unread bytes, and FALSE if the input ends before. */
+static gboolean fill(CliJsonStream *stream, gsize wanted) {
+  while (stream->end - stream->at < wanted) {
+    count_lines(stream);
+    stream->end -= stream->at;
+    memmove(stream->buffer, stream->buffer + stream->at, stream->end);
+    stream->at = stream->counted = 0;
+    const ssize_t got = TEMP_FAILURE_RETRY(
+        read(stream->fd, stream->buffer + stream->end, BUFFER_BYTES - stream->end));
+    stream->error = got < 0 ? errno : 0;
+    if (got <= 0)
+      return FALSE;
+    stream->end += (gsize)got;
+  }
+  return TRUE;
+}
+
+static gboolean is_next(CliJsonStream *stream, const char *bytes) {
+  return fill(stream, 1) && stream->buffer[stream->at] == *bytes && fill(stream, strlen(bytes)) &&
+         memcmp(stream->buffer + stream->at, bytes, strlen(bytes)) == 0;
+}
+
+/* Skips spaces and byte-order marks. Returns FALSE at the end of the input. */
+static gboolean find_value(CliJsonStream *stream) {
+  while (fill(stream, 1)) {
+    if (g_ascii_isspace(stream->buffer[stream->at]))
+      stream->at++;
+    else if (is_next(stream, BYTE_ORDER_MARK))
+      stream->at += strlen(BYTE_ORDER_MARK);
+    else
+      return TRUE;
+  }
+  return FALSE;
+}
+
+static size_t serve(void *out, size_t size, void *data) {
+  CliJsonStream *stream = data;
+  if (stream->served > VALUE_BYTES_MAX || !fill(stream, 1))
+    return 0;
+  size = MIN(size, stream->end - stream->at);
+  memcpy(out, stream->buffer + stream->at, size);
+  stream->at += size;
+  stream->served += size;
+  return size;
+}
+
+static gboolean is_utf16(CliJsonStream *stream) {
+  return is_next(stream, "\xff\xfe") || is_next(stream, "\xfe\xff") ||
+         (fill(stream, 2) &&
+          (stream->buffer[stream->at] == 0) != (stream->buffer[stream->at + 1] == 0));
+}
+
+static json_t *parse(CliJsonStream *stream) {
+  count_lines(stream);
+  stream->line = stream->newlines + 1;
+  stream->served = 0;
+  if (is_utf16(stream)) {
+    cli_json_stream_refuse(stream,
+                           "the text is UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8'");
+    return NULL;
+  }
+  json_error_t failure;
+  /* etcd's identifiers exceed the range of Jansson's integers. */
+  json_t *value = json_load_callback(serve, stream,
+                                     JSON_DISABLE_EOF_CHECK | JSON_DECODE_INT_AS_REAL |
+                                         JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL,
+                                     &failure);
+  if (value != NULL) {
+    stream->at -= stream->served - (gsize)failure.position;
+  } else if (stream->served > VALUE_BYTES_MAX) {
+    cli_json_stream_refuse(stream, "one JSON value may have at most 1.5 GiB");
+  } else if (stream->error == 0) {
+    const gboolean is_cut = json_error_code(&failure) == json_error_premature_end_of_input;
+    stream->line += is_cut ? 0 : (guint64)MAX(failure.line, 1) - 1;
+    cli_json_stream_refuse(stream, "invalid JSON: %s",
+                           is_cut ? "the input is cut off" : failure.text);
+  }
+  return value;
+}
+
+json_t *cli_json_stream_next(CliJsonStream *stream, int *out_status) {
+  const gboolean has_value = find_value(stream);
+  json_t *value = has_value ? parse(stream) : NULL;
+  *out_status = has_value && value == NULL ? CLI_USAGE : CLI_OK;
+  if (value == NULL && stream->error != 0) {
+    cli_fail(cli_code(stream->error), "%s: cannot read %s: %s", cli_run.command, stream->name,
+             g_strerror(stream->error));
+    *out_status = CLI_FAILED;
+  }
+  return value;
+}
+
+gboolean cli_json_stream_refuse(const CliJsonStream *stream, const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  g_autofree char *message = g_strdup_vprintf(format, args);
+  va_end(args);
+  cli_fail(CLI_CODE_USAGE, "%s: %s, line %" G_GUINT64_FORMAT ": %s", cli_run.command, stream->name,
+           stream->line, message);
+  return FALSE;
+}

@@ -1,0 +1,280 @@
+/* txn.c - resolves the keys of a transaction as `put` and `delete` do, and sends it. See txn.h.
+ *
+ * The daemon needs the directory of each step. If that is missing and no put creates it, the step requires
+ * the first missing name to be absent instead. Should that name appear meanwhile, the keys are resolved again.
+ */
+#include "fs/cli/txn/txn.h"
+
+#include "fs/cli/txn/batch.h"
+#include "storage/record/hash.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#define ATTEMPTS_MAX 10
+/* In place of an exit status: the keys must be resolved again. */
+#define AGAIN (-1)
+
+typedef struct {
+  const CliEntry *entry;
+  CliPath *found;
+  char *
+      first_name; /* The first missing name if the key's directory is missing, and otherwise NULL. */
+  CliStep *step;
+} Key;
+
+typedef struct {
+  const CliPath *top;
+  const char *path;
+  Key keys[QFS_BATCH_KEYS_MAX];
+  CliStep steps[QFS_BATCH_KEYS_MAX];
+  guint n_keys, n_steps;
+} Attempt;
+
+static void attempt_clear(Attempt *attempt) {
+  for (guint i = 0; i < attempt->n_keys; i++) {
+    cli_path_free(attempt->keys[i].found);
+    g_free(attempt->keys[i].first_name);
+  }
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Attempt, attempt_clear)
+
+static gboolean needs_key(const CliAction *action) {
+  return action->has_condition && action->if_timestamp != 0;
+}
+
+/* Returns TRUE if the key's check has failed already, because its directory is missing. */
+static gboolean is_doomed(const Key *key) {
+  return key->first_name != NULL && needs_key(&key->entry->action);
+}
+
+/* ---- Limits ---- */
+
+static gboolean exceeds(const char *limit) {
+  cli_fail(CLI_CODE_TOO_LARGE,
+           "txn: a transaction takes at most %s; 'quorumfs import' takes more, but not atomically",
+           limit);
+  return FALSE;
+}
+
+gboolean cli_txn_check_limits(const GPtrArray *entries) {
+  gsize keys = 0, bytes = 0;
+  for (guint i = 0; i < entries->len; i++) {
+    const CliEntry *entry = entries->pdata[i];
+    const gsize len = entry->value != NULL ? g_bytes_get_size(entry->value) : 0;
+    if (len > QFS_INLINE_MAX) {
+      cli_fail(CLI_CODE_TOO_LARGE,
+               "txn: the value of '%s' exceeds the limit of 64 KiB; put it under a new name, and "
+               "switch a small key to that name",
+               entry->key);
+      return FALSE;
+    }
+    keys += entry->type != CLI_ENTRY_DIRECTORY;
+    bytes += len;
+  }
+  if (keys > QFS_BATCH_KEYS_MAX)
+    return exceeds(G_STRINGIFY(QFS_BATCH_KEYS_MAX) " keys");
+  return bytes <= QFS_BATCH_BYTES_MAX || exceeds("512 KiB of values");
+}
+
+static gboolean check_directories(const Attempt *attempt) {
+  g_autoptr(GHashTable) directories =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  for (guint i = 0; i < attempt->n_keys; i++)
+    if (attempt->keys[i].found->error == ENOENT)
+      g_hash_table_add(directories, g_path_get_dirname(attempt->keys[i].found->key));
+  return g_hash_table_size(directories) <= QFS_BATCH_DIRECTORIES_MAX ||
+         exceeds(G_STRINGIFY(QFS_BATCH_DIRECTORIES_MAX) " directories with absent keys");
+}
+
+/* ---- Resolving the keys ---- */
+
+static dev_t device_of(int fd) {
+  struct statx st = {0};
+  statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st);
+  return makedev(st.stx_dev_major, st.stx_dev_minor);
+}
+
+static int resolve(const Attempt *attempt, Key *key) {
+  const CliStore *store = attempt->top->store;
+  const gboolean follows = key->entry->action.verb != CLI_VERB_DELETE;
+  g_autofree char *path = g_build_filename(attempt->path, key->entry->key, NULL);
+  CliPath *found = key->found =
+      cli_resolve(path, CLI_PATH_CHANGES | (follows ? CLI_PATH_FOLLOW : 0));
+  if (found == NULL)
+    return CLI_FAILED;
+  if (found->error == 0 && S_ISDIR(found->st.stx_mode))
+    return cli_rpc_failed(path, EISDIR, NULL);
+  /* The daemon can replace or delete a file whose record is unreadable. */
+  if (found->error != 0 && found->error != ENOENT &&
+      (found->error != EIO || strchr(found->rest, '/') != NULL))
+    return cli_rpc_failed_in_store(store, path, found->error);
+  const gsize len = strlen(store->path);
+  if (strncmp(found->absolute, store->path, len) != 0 || found->absolute[len] != '/' ||
+      device_of(found->file >= 0 ? found->file : found->dir) != device_of(store->root)) {
+    cli_fail(CLI_CODE_OUTSIDE, "txn: %s leads out of the store at %s", path, store->path);
+    return CLI_FAILED;
+  }
+  found->key = found->absolute + len + 1;
+  if (cli_refuse_reserved(path, found->key))
+    return CLI_FAILED;
+  if (cli_rpc_is_too_long(found->key))
+    return cli_rpc_failed(path, ENAMETOOLONG, NULL);
+  /* The daemon would otherwise have to keep the old file for this process. */
+  if (found->file >= 0)
+    close(g_steal_fd(&found->file));
+  key->first_name = strchr(found->rest, '/') != NULL ? cli_rpc_first_name(found) : NULL;
+  return CLI_OK;
+}
+
+/* Returns AGAIN if it has created directories. */
+static int make_parents(Attempt *attempt) {
+  int status = CLI_OK;
+  for (guint i = 0; i < attempt->n_keys; i++)
+    if (is_doomed(&attempt->keys[i]))
+      return CLI_OK;
+  for (guint i = 0; i < attempt->n_keys; i++) {
+    Key *key = &attempt->keys[i];
+    if (key->first_name == NULL || key->entry->action.verb != CLI_VERB_PUT)
+      continue;
+    const int error = cli_rpc_make_parents(key->found);
+    if (error != 0)
+      return cli_rpc_failed_in_store(attempt->top->store, key->found->absolute, error);
+    status = AGAIN;
+  }
+  return status;
+}
+
+/* ---- Steps ---- */
+
+/* Adds the key to the step of its file. Links can lead several keys to one file, and several keys can lie
+ * below one missing name. */
+static int add_step(Attempt *attempt, Key *key) {
+  const char *name = key->first_name != NULL ? key->first_name : key->found->key;
+  CliStep *step = attempt->steps;
+  while (step < attempt->steps + attempt->n_steps && strcmp(step->key, name) != 0)
+    step++;
+  if (step == attempt->steps + attempt->n_steps)
+    attempt->steps[attempt->n_steps++] =
+        (CliStep){.key = name, .anchor = cli_rpc_anchor(key->found)};
+  key->step = step;
+  CliAction action = key->entry->action;
+  if (key->first_name != NULL) /* A put is never carried out here, but it tests the permission. */
+    action =
+        (CliAction){.verb = action.verb == CLI_VERB_PUT && step->action.verb == CLI_VERB_REQUIRE
+                                ? CLI_VERB_PUT
+                                : CLI_VERB_REQUIRE,
+                    .has_condition = !step->action.has_condition};
+  const gboolean changes = action.verb != CLI_VERB_REQUIRE;
+  if ((changes && step->action.verb != CLI_VERB_REQUIRE) ||
+      (action.has_condition && step->action.has_condition &&
+       action.if_timestamp != step->action.if_timestamp)) {
+    cli_fail(CLI_CODE_USAGE, "txn: the key '%s' leads to %s/%s, which another step has too",
+             key->entry->key, attempt->top->store->path, name);
+    return CLI_USAGE;
+  }
+  const CliAction condition = action.has_condition ? action : step->action;
+  if (changes) {
+    step->action = action;
+    step->value = key->entry->value;
+  }
+  step->action.has_condition = condition.has_condition;
+  step->action.if_timestamp = condition.if_timestamp;
+  return CLI_OK;
+}
+
+/* ---- The outcome ---- */
+
+static int print_applied(const Attempt *attempt) {
+  g_autoptr(json_t) result = cli_json_result();
+  json_t *keys = json_array();
+  for (guint i = 0; cli_run.json && i < attempt->n_keys; i++) {
+    const Key *key = &attempt->keys[i];
+    g_autofree char *timestamp =
+        g_strdup_printf("%" G_GUINT64_FORMAT, key->first_name == NULL ? key->step->timestamp : 0);
+    json_t *element = json_object();
+    qfs_json_set_text(element, "key", key->entry->key);
+    qfs_json_set_text(element, "timestamp", cli_run.dry_run ? NULL : timestamp);
+    json_array_append_new(keys, element);
+  }
+  qfs_json_set_text(result, "outcome", "applied");
+  json_object_set_new(result, "keys", keys);
+  const int status = cli_confirm(result, "%sapplied\n", cli_run.dry_run ? "would be " : "");
+  return status == CLI_OK || cli_run.dry_run ? status : CLI_UNKNOWN;
+}
+
+/* Returns AGAIN if only a missing name has appeared. With --quiet, a conflict shows only in the exit
+ * status, as for `put`. */
+static int report_conflicts(const Attempt *attempt) {
+  int status = AGAIN;
+  for (guint i = 0; i < attempt->n_keys; i++) {
+    const Key *key = &attempt->keys[i];
+    const CliAction *action = &key->entry->action;
+    const guint64 stored = key->first_name == NULL ? key->step->timestamp : 0;
+    const gboolean has_met = key->first_name == NULL && key->step->conflicts,
+                   fails = (has_met || is_doomed(key)) && action->has_condition &&
+                           action->if_timestamp != stored,
+                   loses = has_met && !fails && action->has_timestamp;
+    if (!fails && !loses)
+      continue;
+    status = CLI_CONFLICT;
+    g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, stored);
+    if (!cli_run.quiet)
+      cli_fail_conflict(key->entry->key, timestamp, "txn: %s: %s%s", key->entry->key,
+                        loses
+                            ? "the given timestamp does not exceed that of the key or its deletion"
+                        : stored == 0 ? "the check fails: the key does not exist"
+                                      : "the check fails: the current timestamp is ",
+                        loses || stored == 0 ? "" : timestamp);
+  }
+  return status;
+}
+
+static int send_steps(Attempt *attempt) {
+  const CliStore *store = attempt->top->store;
+  gboolean has_failed = FALSE;
+  for (guint i = 0; i < attempt->n_keys; i++)
+    has_failed |= is_doomed(&attempt->keys[i]);
+  CliRefusal refusal;
+  const int status = cli_batch_send(store, attempt->path, attempt->steps, attempt->n_steps,
+                                    cli_run.dry_run || has_failed, &refusal);
+  if (status == CLI_CONFLICT || (status == CLI_OK && has_failed))
+    return report_conflicts(attempt);
+  if (refusal.error == EISDIR || refusal.error == ENOENT || refusal.error == ESTALE)
+    return AGAIN;
+  if (refusal.error != 0)
+    return cli_batch_report(store, attempt->path, &refusal);
+  return status == CLI_OK ? print_applied(attempt) : status;
+}
+
+static int try_once(const CliPath *top, const char *path, const GPtrArray *entries) {
+  g_auto(Attempt) attempt = {.top = top, .path = path};
+  int status = CLI_OK;
+  while (status == CLI_OK && attempt.n_keys < entries->len) {
+    Key *key = &attempt.keys[attempt.n_keys];
+    key->entry = entries->pdata[attempt.n_keys++];
+    status = resolve(&attempt, key);
+  }
+  /* The keys that have a directory come first, so that their own checks prevail. */
+  for (guint i = 0; status == CLI_OK && i < 2 * attempt.n_keys; i++)
+    if ((attempt.keys[i % attempt.n_keys].first_name == NULL) == (i < attempt.n_keys))
+      status = add_step(&attempt, &attempt.keys[i % attempt.n_keys]);
+  if (status == CLI_OK && !check_directories(&attempt))
+    status = CLI_FAILED;
+  if (status == CLI_OK && !cli_run.dry_run)
+    status = make_parents(&attempt);
+  return status == CLI_OK ? send_steps(&attempt) : status;
+}
+
+int cli_txn_run(const CliPath *top, const char *path, const GPtrArray *entries) {
+  for (guint i = 0; i < ATTEMPTS_MAX; i++) {
+    const int status = try_once(top, path, entries);
+    if (status != AGAIN)
+      return status;
+  }
+  return cli_rpc_failed(path, EBUSY,
+                        "the directories of the keys kept changing; no key was changed");
+}

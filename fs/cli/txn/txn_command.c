@@ -1,0 +1,109 @@
+/* txn_command.c - the `quorumfs txn` command, which checks and changes several keys at once. */
+#include "fs/cli/txn/import_tree.h"
+#include "fs/cli/txn/txn.h"
+
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Directories do not count as keys, but the input must end somewhere. */
+#define LINES_MAX 65536
+
+static const CliUsage usage = {
+    .arguments = "DIR [STEP...]",
+    .summary = "Check and change up to 64 keys at once: all steps take effect, or none does.\n"
+               "Each KEY is relative to DIR, a directory in a store. Options precede DIR.\n"
+               "\n"
+               "Steps:\n"
+               "  check KEY T        require the timestamp T; 0 requires the key to be absent\n"
+               "  put KEY VALUE      set the value, as 'quorumfs put' does\n"
+               "  load KEY FILE      set the value from a file, or from standard input for '-'\n"
+               "  delete KEY         delete the key, which may be absent\n"
+               "  ttl KEY DURATION   let the key that is put expire\n"
+               "  mode KEY OCTAL     give the key that is put these permissions",
+    .description = "Without steps, standard input has lines of JSON, as 'quorumfs get --json\n"
+                   "--recursive' prints them. A line may also have delete, if_timestamp or ttl.\n"
+                   "\n"
+                   "A value may have 64 KiB, and all values 512 KiB. Absent keys may lie in 16\n"
+                   "directories. Missing parent directories are created first, and stay.\n"
+                   "\n"
+                   "Exit status:\n"
+                   "  0  all steps were applied\n"
+                   "  1  the transaction failed, and no key was changed\n"
+                   "  2  usage error, malformed input, or a path outside a store\n"
+                   "  3  a check failed, and no key was changed\n"
+                   "  4  all steps or none may have been applied, as after a timeout",
+    .min = 1,
+    .max = G_MAXINT,
+    .runs_command = TRUE,
+};
+
+static int read_input(CliTimestamps timestamps, GPtrArray *entries) {
+  CliReading reading = {.timestamps = timestamps, .keys_max = LINES_MAX};
+  const int status = isatty(STDIN_FILENO)
+                         ? CLI_OK
+                         : cli_read_entries(STDIN_FILENO, "standard input", &reading, entries);
+  if (status == CLI_OK && entries->len > LINES_MAX && cli_txn_check_limits(entries))
+    cli_fail(CLI_CODE_TOO_LARGE, "txn: the input may have at most %u lines", LINES_MAX);
+  for (guint i = 0; i < entries->len; i++)
+    if (((const CliEntry *)entries->pdata[i])->type == CLI_ENTRY_SYMLINK)
+      ((CliEntry *)entries->pdata[i])->objection =
+          "is a symbolic link, which only 'quorumfs import' takes";
+  return status == CLI_OK && entries->len > LINES_MAX ? CLI_FAILED : status;
+}
+
+/* Creates the directories that the input names, and runs the rest as the transaction. */
+static int run(CliPath *top, const char *path, const GPtrArray *entries) {
+  g_autoptr(GPtrArray) directories = g_ptr_array_new(), values = g_ptr_array_new();
+  for (guint i = 0; i < entries->len; i++) {
+    CliEntry *entry = entries->pdata[i];
+    g_ptr_array_add(entry->type == CLI_ENTRY_DIRECTORY ? directories : values, entry);
+  }
+  if (values->len == 0) {
+    cli_fail(CLI_CODE_USAGE, "txn: there is no step; see 'quorumfs txn --help'");
+    return CLI_USAGE;
+  }
+  g_autoptr(CliTree) tree = directories->len > 0 ? cli_tree_new(top, directories) : NULL;
+  int status = tree != NULL ? cli_tree_check(tree) : CLI_OK;
+  gboolean has_created = FALSE;
+  if (status == CLI_OK && tree != NULL && !cli_run.dry_run)
+    status = cli_tree_create(tree, FALSE, &has_created);
+  if (status == CLI_OK)
+    status = cli_txn_run(top, path, values);
+  /* The keys are stored by now, so a failure must not claim otherwise. */
+  return has_created && cli_tree_finish(tree) != CLI_OK && status == CLI_OK ? CLI_UNKNOWN : status;
+}
+
+int cli_txn(int argc, char **argv) {
+  g_autofree char *timestamps = NULL;
+  const GOptionEntry options[] = {
+      {"timestamps", 0, 0, G_OPTION_ARG_FILENAME, &timestamps,
+       "'check' or 'keep' the timestamps of the input", "HOW"},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, options, &status);
+  if (arguments == NULL)
+    return status;
+  const CliTimestamps use = g_strcmp0(timestamps, "check") == 0  ? CLI_TIMESTAMPS_CHECK
+                            : g_strcmp0(timestamps, "keep") == 0 ? CLI_TIMESTAMPS_KEEP
+                                                                 : CLI_TIMESTAMPS_IGNORE;
+  if (timestamps != NULL && (use == CLI_TIMESTAMPS_IGNORE || arguments[1] != NULL)) {
+    cli_fail(
+        CLI_CODE_USAGE,
+        "txn: --timestamps takes 'check' or 'keep', and applies only to lines on standard input");
+    return CLI_USAGE;
+  }
+  signal(SIGPIPE, SIG_IGN); /* The exit status must tell whether the keys may have changed. */
+  g_autoptr(CliPath) top = cli_find_top(arguments[0]);
+  if (top == NULL)
+    return CLI_FAILED;
+  g_autoptr(GPtrArray) entries = cli_entries_new();
+  status =
+      arguments[1] != NULL ? cli_parse_steps(arguments + 1, entries) : read_input(use, entries);
+  if (status != CLI_OK)
+    return status;
+  if (!cli_txn_check_limits(entries))
+    return CLI_FAILED;
+  return cli_check_names(entries, top->key) ? run(top, arguments[0], entries) : CLI_USAGE;
+}

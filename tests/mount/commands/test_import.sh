@@ -1,0 +1,142 @@
+#!/usr/bin/env bash
+# Goal: `quorumfs import` stores the lines of `get`, Consul's export and etcdctl's JSON, however they were saved. It
+# checks all input first, and bad input changes nothing.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_store || exit 1
+cd "$mnt" || exit 1
+umask 022
+import() { "$QUORUMFS" import "$@"; }
+tree() { (cd "$1" && find . -mindepth 1 -printf '%P %y %m %l\n' | LC_ALL=C sort && grep -ra '' | LC_ALL=C sort); }
+# refused STATUS PART NAME INPUT: the import fails with one line, and changes nothing.
+refused() {
+  local before
+  before=$(tree .)
+  fails_with "$1" "$2" "$3" "$QUORUMFS" import app <<<'{"key":"first","value":"1"}'$'\n'"$4"
+  [ "$(tree .)" = "$before" ] || not_ok "$3, and changes nothing"
+}
+
+# ---- The lines of `get` ----
+
+cat >"$work/lines" <<'END'
+{"key":"conf","type":"directory","mode":"0750"}
+{"key":"conf/port","value":"80","mode":"0640","timestamp":"5"}
+{"key":"conf/zero","value_base64":"AP8=","mode":"0400"}
+{"key":"current","type":"symlink","value":"conf"}
+{"key":"empty","type":"directory","mode":"0555"}
+{"key":"implied/café","value":"a\r\nb","expires":"2999-01-02T03:04:05.678Z"}
+{"key":"late","value":"x","expires":"2001-01-01T00:00:00.000Z"}
+{"key_base64":"bmV3CmxpbmX/","value":""}
+END
+is "$(import app "$work/lines")" "imported 5 keys; skipped 1 that had expired" "lines are imported"
+is "$(cd app && stat -c %a conf conf/port conf/zero empty implied implied/café $'new\nline\xff' | xargs)" \
+  "750 640 400 555 755 644 644" "modes are kept"
+is "$(cat app/current/port) $(od -An -tx1 app/conf/zero | xargs) $(ls app/late 2>/dev/null)" "80 00 ff " \
+  "values and links are kept"
+is "$("$QUORUMFS" get --json app/implied/café | jq -r .expires)" 2999-01-02T03:04:05.678Z "a deadline is kept"
+expected=$(tree app)
+passes "the import can be repeated" import app - <"$work/lines"
+is "$(tree app)" "$expected" "that gives the same tree"
+
+n=0
+variant() { # NAME COMMAND...
+  n=$((n + 1))
+  "${@:2}" <"$work/lines" | import -q "variant$n"
+  is "$(tree "variant$n")" "$expected" "$1 makes no difference"
+}
+variant "CRLF" sed 's/$/\r/'
+variant "a blank line after each" sed G
+variant "a byte-order mark" sed '1s/^/\xef\xbb\xbf/'
+variant "a missing final newline" head -c -1
+variant "the layout of jq" jq .
+variant "the order" tac
+variant "a dry run in between" import --dry-run --json elsewhere
+passes "a dry run creates nothing" test ! -e elsewhere
+chmod -R u+w variant* && rm -r variant*
+
+random_bytes 3M >"$work/large"
+echo old >app/linked && ln app/linked app/twin
+{
+  jq -nc 'range(1000) | {key: "many/\(. % 40)/\(.)", value: ("x" * (1 + . * 13))}'
+  printf '{"key":"large","mode":"0600","value_base64":"%s"}\n' "$(base64 -w0 "$work/large")"
+  echo '{"key":"linked","value":"new"} {"key":"conf/zero","delete":true} {"key":"no/such","delete":true}'
+  echo '{"key":"current","type":"symlink","value":"many"}'
+} >"$work/many"
+is "$(import --json app "$work/many" | jq .keys)" 1005 "input beyond the limits of a transaction is imported"
+is "$(cat app/current/*/* | wc -c)" $((1000 + 13 * 999 * 500)) "all of its small values are stored"
+passes "a large value is stored" cmp app/large "$work/large"
+is "$(stat -c %a app/large) $(cat app/twin) $(ls app/conf app/no 2>/dev/null | xargs)" "600 new app/conf: port" \
+  "a hard link is written through, and keys are deleted"
+rm -r app/many app/large
+
+is "$(import --timestamps keep app <<<'{"key":"conf/port","value":"1","timestamp":"5"}
+{"key":"dated","value":"2","timestamp":"5"}')" "imported 1 key; skipped 1 whose stored version is not older" \
+  "--timestamps keep lets a newer key stay"
+is "$(cat app/conf/port) $("$QUORUMFS" get --json app/dated | jq -r .timestamp)" "80 5" "it stores the timestamps"
+
+# ---- A round trip ----
+
+mkdir -p source/{empty,'a b',$'line\nbreak\xfe'} && chmod 1777 source/empty && cp "$work/large" source/large
+printf '\0\xff' >source/$'line\nbreak\xfe/\xff' && : >'source/a b/"\' && chmod 4711 source/large
+ln -s $'/no\xffwhere' source/link && ln source/large source/twin && "$QUORUMFS" put -q source/brief x --ttl 1h
+lines() { "$QUORUMFS" get --json --recursive "$1" | sed -E 's/,?"timestamp":"[0-9]+"//' | cksum; }
+"$QUORUMFS" get --json --recursive source | import -q target
+is "$(lines target) $(find target -mindepth 1 -printf x)" "$(lines source) xxxxxxxxx" \
+  "get, import and get give the same lines"
+rm -r source target
+
+# ---- Consul and etcd ----
+
+errors=$(import consul 2>&1 <<'END'
+[
+	{"key": "app/", "flags": 0, "value": ""},
+	{"key": "app/empty/", "flags": 0, "value": null},
+	{"key": "app/port", "flags": 18446744073709551615, "value": "ODA="}
+]
+END
+)
+is "$? $(tree consul | xargs)" "0 app d 755 app/empty d 755 app/port f 644 app/port:80" "Consul's export is imported"
+has "$errors" "flags of 1 of Consul's keys are dropped" "its flags cause a warning"
+etcd='{"header":{"cluster_id":14841639068965178418,"revision":9},"kvs":[{"key":"L2FwcC9wb3J0","value":"ODA="},
+{"key":"L2VtcHR5","version":1},{"key":"L2xvY2s=","value":"eA==","lease":7587869893498511874}],"count":3}'
+is "$(import etcd <<<"$etcd" 2>/dev/null)" "imported 2 keys; skipped 1 with a lease" "etcdctl's JSON is imported"
+is "$(tree etcd | xargs)" "app d 755 app/port f 644 empty f 644 app/port:80" "its leading slashes are removed"
+
+# ---- Bad input ----
+
+before=$(tree .)
+errors=$(jq -n '["a//b", "../up", "x", "x/y", "fine", "", "twice", "/twice", "nul\u0000", "full/", "n" * 256] |
+  map({key: ., flags: 0, value: "eA=="})' | import bad 2>&1)
+is "$? $(sed -E "s/.* the key '([^']{0,9})[^']*'.*/\1/" <<<"$errors" | paste -sd ' ')" \
+  "2  ../up a//b full/ nnnnnnnnn nul twice x" "every name that cannot be a file is listed"
+ln -s "$work" app/planted && before=$(tree .)
+errors=$(import app 2>&1 <<<'{"key":"new","value":""} {"key":"conf","value":""} {"key":"dated/x","value":""}
+{"key":"planted/x","value":""} {"key":"current","value":""}')
+is "$? $(grep -o 'app/[a-z]*' <<<"$errors" | sort | xargs)" "1 app/conf app/current app/dated app/planted" \
+  "every place that a file of another type has is listed"
+is "$(tree .)" "$before" "such names change nothing"
+
+refused 2 "line 2: invalid JSON" "invalid JSON is named by its line" '{key: 1}'
+refused 2 "cut off" "input that is cut off is refused" '{"key":"a","value":"b"'
+refused 2 'line 4: unknown member "vaule"' "a mistyped member is named" $'\n\n{"key":"a","vaule":"b"}'
+refused 2 'has neither "value"' "a key needs a value" '{"key":"a"}'
+refused 2 '"value" must be a string' "a number is no value" '{"key":"a","value":80}'
+refused 2 "in base64" "invalid base64 is refused" '{"key":"a","value_base64":"a b="}'
+refused 2 "set-ID" "set-ID bits are refused" '{"key":"a","value":"","mode":"4755"}'
+refused 2 '"expires" must be a time' "a deadline needs its zone" '{"key":"a","value":"","expires":"2999-01-01T00:00:00"}'
+refused 2 "quorumfs txn" "a condition is refused" '{"key":"a","value":"","if_timestamp":"0"}'
+refused 2 "both a file and the directory" "nothing is written through a link" \
+  '{"key":"l","type":"symlink","value":"/tmp"} {"key":"l/x","value":""}'
+refused 2 "consul kv export" "an array of lines is not taken for base64" '[{"key":"a","value":"abcd"}]'
+refused 2 "only a part" "a part of etcd's keys is refused" "${etcd/\"count\"/\"more\":true,\"count\"}"
+fails_with 2 UTF-16 "UTF-16 is named" import app <(iconv -t UTF-16 "$work/lines")
+fails_with 2 "invalid JSON" "endless junk is refused" import app /dev/zero
+fails_with 1 "Is a directory" "a directory is no input" import app "$work"
+
+if has_nodes "a failure half-way has the status 4"; then
+  "$QUORUMFS" config -q "$mnt" size=2M 2>/dev/null
+  errors=$(import full "$work/many" 2>&1)
+  is "$? $(grep -c 'No space left\|safe to repeat' <<<"$errors")" "4 2" "a failure half-way has the status 4"
+fi
+cd / || exit 1
+finish

@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# Goal: transfers on two hosts keep their sum while etcd's leader dies, every recursive get meanwhile shows that sum, and
+# a reader on another host sees a transaction as a whole.
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+. "$top/tests/lib/transfers.sh"
+request_timeout_ms=60000
+start_etcd && mount_host a && mount_host b && open_accounts "$work/a/bank" || exit 1
+
+mkdir "$work/a/read"
+passes "readers on both hosts see no old value after a new one" \
+  python3 "$top/tests/mount/concurrency/transfers.py" readers "$QUORUMFS" 40 "$work"/{a,b}/read
+
+start_transfers "$work"/{a,b,a,b}/bank
+await_transfers 10 && kill_member "$(etcd_leader)" && await_transfers 10
+is $? 0 "transfers go on after the leader's death"
+stop_transfers
+is "$(sum_of "$work/a/bank"), $(sum_of "$work/b/bank")" "20 2000, 20 2000" "transfers keep their sum"
+is "$(sort -u "$work/sums")" "20 2000" "every recursive get meanwhile shows that sum"
+
+revision() { etcd_ctl get none -w json | jq .header.revision; }
+before=$(revision)
+passes "1,280 keys are imported" "$QUORUMFS" import "$work/a/many" <(jq -n 'range(1280) | {key: "\(.)", value: "v"}')
+passes "that takes at most one commit for 32 keys" test $(($(revision) - before)) -le 40
+is "$(cat "$work"/b/many/* | wc -c)" 1280 "the other host has them"
+finish
