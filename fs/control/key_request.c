@@ -246,7 +246,7 @@ const char *control_explain_failure(QfsEngine *engine, const char *what, const c
   const char *explanation =
       qfs_engine_is_multihost(engine)
           ? qfs_failure_explain_multihost(error, error == EIO && bucket_fails(engine))
-          : qfs_control_explain(error);
+          : qfs_failure_explain(error);
   if (explanation != NULL) {
     g_autofree char *why = qfs_failure_describe(engine, status);
     qfs_log_key(path, "%s of '%s' failed: %s", what, path, why);

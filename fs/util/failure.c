@@ -9,6 +9,23 @@
 
 G_STATIC_ASSERT(QFS_ETCD_VALUE_MAX == 8 << 20);
 
+const char *qfs_failure_explain(int error) {
+  switch (error) {
+  case EHOSTDOWN:
+    return "too few nodes are up; nothing was changed";
+  case ETIMEDOUT:
+    return "the outcome is unknown: the change may or may not have been applied";
+  case EIO:
+    return "the operation failed on every replica; see 'quorumfs status'";
+  case ENOSPC:
+    return "too many disks are full, or the store has reached its size= limit; nothing was changed";
+  case EOVERFLOW:
+    return "the stored version already has the highest possible timestamp";
+  default:
+    return NULL;
+  }
+}
+
 const char *qfs_failure_explain_multihost(int error, gboolean bucket_fails) {
   if (error == EIO && bucket_fails)
     return "requests to the S3 object store are failing; see 'quorumfs status'";

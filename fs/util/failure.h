@@ -6,6 +6,9 @@
 
 #define QFS_NO_REPLICAS "not supported by the etcd engine, because etcd manages replication itself"
 
+/* Returns a short static explanation of what the errno value `error` means when a read or write
+ * of a key fails with it, or NULL if the standard error text is sufficient. */
+const char *qfs_failure_explain(int error);
 /* Returns a static string that explains what the errno value `error` means in a multi-host store
  * (etcd engine), or NULL if the error needs no explanation. `bucket_fails` says whether the last
  * request to the object store has failed. */

@@ -1,6 +1,7 @@
 /* Tests that the control files below .quorumfs behave as fs/control/control.h specifies. The
  * tests use a fake engine that only records requests. */
 #include "fs/control/control.h"
+#include "fs/util/failure.h"
 #include "fs/util/json_text.h"
 #include "fs/util/log.h"
 
@@ -615,7 +616,7 @@ static void test_errors_are_returned_in_the_reply(Fixture *fixture, gconstpointe
   g_assert_cmpint(write_text(file, "put - 22 k\nx"), ==, 0);
   g_autofree char *text = read_text(file, 0, 1000, NULL);
   g_autofree char *expected =
-      g_strdup_printf("error %d %s\n", EHOSTDOWN, qfs_control_explain(EHOSTDOWN));
+      g_strdup_printf("error %d %s\n", EHOSTDOWN, qfs_failure_explain(EHOSTDOWN));
   g_assert_cmpstr(text, ==, expected);
   g_assert_cmpuint(fake.changed->len, ==, 0);
   qfs_control_close(file);
