@@ -195,6 +195,21 @@ def part_busy():
     counts = during(move, lambda: sum(key.endswith("token") for key in Dump("-r", "moving").keys), 300)
     check(set(counts), {1}, "a file that is being renamed is shown once")
 
+    for i in range(20):
+        write(f"bank/{i % 4}/{i}", b"100")
+    balances = [100] * 20
+    statuses = set()
+
+    def transfer(i):
+        source, target = random.Random(i).sample(range(20), 2)
+        balances[source] -= i
+        balances[target] += i
+        steps = [word for k in (source, target) for word in ("put", f"{k % 4}/{k}", str(balances[k]))]
+        statuses.add(run("txn", "bank", *steps).returncode)
+
+    sums = during(transfer, lambda: sum(int(value or 0) for _, value in Dump("-r", "bank").pairs), 100)
+    check((statuses, set(sums)), ({0}, {2000}), "transfers keep the sum in every dump")
+
     def deploy(i):
         write(f"release{i + 1}/cert", b"%d" % i)
         write(f"release{i + 1}/key", b"%d" % i)
