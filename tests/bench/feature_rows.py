@@ -49,6 +49,8 @@ class Row:
 
 
 FEW_CALLS = 5
+TXN_KEYS = 63  # One more is only checked.
+ETCD_TXN = f"""printf 'mod("absent") = "0"\\n\\n%s\\n\\n\\n' "$(seq -f "put k%g $i" {TXN_KEYS})" """
 FILE, MIB = Unit("file", lambda files: files), Unit("MiB", lambda kib: kib / 1024)
 TENTH, HOT = Unit("file", lambda files: files // 10), Unit("get", lambda files: 5 * files)
 BLOCK = Unit("block", lambda kib: min(kib // 16, 4000))
@@ -65,6 +67,11 @@ def prints(command: str, expected: str) -> str:
 
 def lines(command: str, expected: str = "$N") -> str:
     return f"{command} >lines; " + prints("wc -l <lines", expected)
+
+
+def numbered_lines(pattern: str) -> str:
+    """Returns a script that prints $N lines, each with the numbers of a directory, a file and a value."""
+    return f"""seq $N | awk '{{ printf "{pattern}\\n", $1 / 100, $1, $1 }}'"""
 
 
 def holds(version: int = 0, count: str = "$N", tree: str = "$M/t") -> str:
@@ -399,6 +406,50 @@ BULK_COMMANDS = [
         Task([holds(tree="$M/.quorumfs/snapshots/first/t")], [], [SNAPSHOT, CHANGE_FIVE], pause_s=0),
         [Rival("ext4", Task([holds()], []))],
         EMBEDDED,
+    ),
+    Row(
+        "txn",
+        "txn that checks and changes 64 keys",
+        CALLS,
+        Task(
+            [each(f'$QFS txn -q $M $(seq -f "put k%g $i" {TXN_KEYS}) check absent 0')],
+            [prints("cat $M/k1", "$COUNT")],
+            has_tree=False,
+        ),
+        [
+            Rival(
+                "etcdctl txn",
+                Task(
+                    [each(f"{ETCD_TXN}| $ETCDCTL txn >out")],
+                    [prints("$ETCDCTL get --print-value-only k1", "$COUNT")],
+                    has_tree=False,
+                ),
+                Etcd,
+            )
+        ],
+    ),
+    Row(
+        "import",
+        "import of values of 100 bytes",
+        FILE,
+        Task(
+            ["$QFS import -q $M/t input"],
+            [lines("find $M/t -type f")],
+            [numbered_lines(r"""{\"key\":\"%d/%d\",\"value\":\"%0100d\"}""") + " >input"],
+            has_tree=False,
+        ),
+        [
+            Rival(
+                "etcdctl txn of 128 keys each",
+                Task(
+                    ["for part in part-*; do { echo; cat $part; echo; echo; } | $ETCDCTL txn >out; done"],
+                    [lines("$ETCDCTL get --prefix t/ --keys-only | grep .")],
+                    [numbered_lines("put t/%d/%d %0100d") + " | split -a 5 -l 128 - part-"],
+                    has_tree=False,
+                ),
+                Etcd,
+            )
+        ],
     ),
     Row(
         "get-tree",
