@@ -152,8 +152,11 @@ static QfsStatus check_mode_change(const GPtrArray *above, const QfsRecord *file
 static QfsStatus check_permission(const GPtrArray *above, const QfsRecord *file,
                                   const QfsRequest *request) {
   const ControlKeyRequest *self = request->user_data;
-  if (self->verb == CONTROL_REQUIRE)
-    return qfs_access_permits_read(above, file, self->caller);
+  if (self->verb ==
+      CONTROL_REQUIRE) /* The command follows a link when it is refused, as for a put. */
+    return file != NULL && file->kind != QFS_KIND_VALUE
+               ? QFS_INVALID
+               : qfs_access_permits_read(above, file, self->caller);
   const gboolean changes_deadline =
       self->ttl_ms != 0 || self->deadline_ms != 0 || qfs_expiry_of(file) != 0;
   if ((changes_deadline || self->verb == CONTROL_DELETE) &&
@@ -215,6 +218,7 @@ QfsRequest *control_key_request_make(ControlKeyRequest *self, QfsEngine *engine,
                             (qfs_paths_is_reserved(self->dir) ? QFS_REMOVE_IN_RESERVED : 0);
   } else {
     request->get.if_timestamp = self->if_timestamp;
+    request->change.may = check_permission;
   }
   return request;
 }

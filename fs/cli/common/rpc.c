@@ -14,11 +14,16 @@
 
 /* ---- Keys ---- */
 
-CliAnchor cli_rpc_anchor(const CliPath *found) {
-  CliAnchor anchor = {.ino = found->dir_ino};
-  for (const char *at = found->key; at < found->rest; at++)
+CliAnchor cli_rpc_anchor_above(const char *key, guint64 ino) {
+  CliAnchor anchor = {.ino = ino};
+  for (const char *at = key; *at != '\0'; at++)
     anchor.depth += *at == '/';
   return anchor;
+}
+
+CliAnchor cli_rpc_anchor(const CliPath *found) {
+  g_autofree char *first = cli_rpc_first_name(found);
+  return cli_rpc_anchor_above(first, found->dir_ino);
 }
 
 char *cli_rpc_first_name(const CliPath *found) {

@@ -26,6 +26,8 @@ typedef struct {
 
 /* Returns the last directory that exists on the way to found->key. */
 CliAnchor cli_rpc_anchor(const CliPath *found);
+/* Returns the directory that contains `key`, given its inode number. */
+CliAnchor cli_rpc_anchor_above(const char *key, guint64 ino);
 /* Returns the newly allocated start of found->key, up to the first name after that directory. */
 char *cli_rpc_first_name(const CliPath *found);
 /* Creates the missing parent directories of a path, and makes the last one its directory. This is

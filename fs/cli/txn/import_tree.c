@@ -245,10 +245,7 @@ int cli_tree_create(CliTree *tree, gboolean sets_old_modes, gboolean *out_has_ch
 
 CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry) {
   g_autofree char *path = g_build_filename(tree->top->key, entry->key, NULL);
-  CliAnchor anchor = {.ino = directory_above(tree, entry->key)->ino};
-  for (const char *at = path; *at != '\0'; at++)
-    anchor.depth += *at == '/';
-  return anchor;
+  return cli_rpc_anchor_above(path, directory_above(tree, entry->key)->ino);
 }
 
 int cli_tree_link(const CliTree *tree, const CliEntry *entry) {

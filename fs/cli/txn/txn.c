@@ -1,5 +1,8 @@
 /* txn.c - resolves the keys of a transaction as `put` and `delete` do, and sends it. See txn.h.
  *
+ * The first attempt resolves only the directories, because looking up each name would cost as much as the
+ * transaction. The daemon refuses a symbolic link, and the next attempt then follows it.
+ *
  * The daemon needs the directory of each step. If that is missing and no put creates it, the step requires
  * the first missing name to be absent instead. Should that name appear meanwhile, the keys are resolved again.
  */
@@ -20,15 +23,18 @@
 
 typedef struct {
   const CliEntry *entry;
-  CliPath *found;
-  char *
-      first_name; /* The first missing name if the key's directory is missing, and otherwise NULL. */
+  char *name; /* The key's path relative to the mount point. */
+  CliAnchor anchor;
+  CliPath *found; /* NULL if only the directory was resolved. */
+  /* The first missing name if the key's directory is missing, and otherwise NULL. */
+  char *first_name;
   CliStep *step;
 } Key;
 
 typedef struct {
   const CliPath *top;
   const char *path;
+  gboolean is_quick; /* Only the directories are resolved. */
   Key keys[QFS_BATCH_KEYS_MAX];
   CliStep steps[QFS_BATCH_KEYS_MAX];
   guint n_keys, n_steps;
@@ -37,6 +43,7 @@ typedef struct {
 static void attempt_clear(Attempt *attempt) {
   for (guint i = 0; i < attempt->n_keys; i++) {
     cli_path_free(attempt->keys[i].found);
+    g_free(attempt->keys[i].name);
     g_free(attempt->keys[i].first_name);
   }
 }
@@ -84,8 +91,8 @@ static gboolean check_directories(const Attempt *attempt) {
   g_autoptr(GHashTable) directories =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   for (guint i = 0; i < attempt->n_keys; i++)
-    if (attempt->keys[i].found->error == ENOENT)
-      g_hash_table_add(directories, g_path_get_dirname(attempt->keys[i].found->key));
+    if (attempt->keys[i].found != NULL && attempt->keys[i].found->error == ENOENT)
+      g_hash_table_add(directories, g_path_get_dirname(attempt->keys[i].name));
   return g_hash_table_size(directories) <= QFS_BATCH_DIRECTORIES_MAX ||
          exceeds(G_STRINGIFY(QFS_BATCH_DIRECTORIES_MAX) " directories with absent keys");
 }
@@ -96,6 +103,42 @@ static dev_t device_of(int fd) {
   struct statx st = {0};
   statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st);
   return makedev(st.stx_dev_major, st.stx_dev_minor);
+}
+
+/* Returns the part of the resolved path below the mount point, or NULL if it is outside the store. */
+static const char *key_in(const CliStore *store, const CliPath *found) {
+  const gsize len = strlen(store->path);
+  if (strncmp(found->absolute, store->path, len) != 0 ||
+      (found->absolute[len] != '/' && found->absolute[len] != '\0') ||
+      device_of(found->file >= 0 ? found->file : found->dir) != device_of(store->root))
+    return NULL;
+  return found->absolute + len + (found->absolute[len] == '/');
+}
+
+/* Resolves the key's directory, unless `previous` has the same one. Returns AGAIN for anything unusual. */
+static int resolve_directory(const Attempt *attempt, Key *key, const Key *previous) {
+  g_autofree char *above = g_path_get_dirname(key->entry->key),
+                  *name = g_path_get_basename(key->entry->key),
+                  *other = previous != NULL ? g_path_get_dirname(previous->entry->key) : NULL;
+  if (g_strcmp0(above, other) == 0) {
+    const char *slash = strrchr(previous->name, '/');
+    g_autofree char *start =
+        g_strndup(previous->name, slash != NULL ? (gsize)(slash + 1 - previous->name) : 0);
+    key->name = g_strconcat(start, name, NULL);
+    key->anchor = previous->anchor;
+  } else {
+    g_autofree char *path = g_build_filename(attempt->path, above, ".", NULL);
+    g_autoptr(CliPath) found = cli_resolve(path, CLI_PATH_CHANGES);
+    if (found == NULL)
+      return CLI_FAILED;
+    const char *directory = found->error == 0 ? key_in(attempt->top->store, found) : NULL;
+    if (directory == NULL)
+      return AGAIN;
+    key->name = g_build_filename(directory, name, NULL);
+    key->anchor = cli_rpc_anchor_above(key->name, found->st.stx_ino);
+  }
+  return g_str_has_prefix(key->name, ".quorumfs") || cli_rpc_is_too_long(key->name) ? AGAIN
+                                                                                    : CLI_OK;
 }
 
 static int resolve(const Attempt *attempt, Key *key) {
@@ -112,13 +155,11 @@ static int resolve(const Attempt *attempt, Key *key) {
   if (found->error != 0 && found->error != ENOENT &&
       (found->error != EIO || strchr(found->rest, '/') != NULL))
     return cli_rpc_failed_in_store(store, path, found->error);
-  const gsize len = strlen(store->path);
-  if (strncmp(found->absolute, store->path, len) != 0 || found->absolute[len] != '/' ||
-      device_of(found->file >= 0 ? found->file : found->dir) != device_of(store->root)) {
+  if ((found->key = key_in(store, found)) == NULL) {
     cli_fail(CLI_CODE_OUTSIDE, "txn: %s leads out of the store at %s", path, store->path);
     return CLI_FAILED;
   }
-  found->key = found->absolute + len + 1;
+
   if (cli_refuse_reserved(path, found->key))
     return CLI_FAILED;
   if (cli_rpc_is_too_long(found->key))
@@ -126,6 +167,8 @@ static int resolve(const Attempt *attempt, Key *key) {
   /* The daemon would otherwise have to keep the old file for this process. */
   if (found->file >= 0)
     close(g_steal_fd(&found->file));
+  key->name = g_strdup(found->key);
+  key->anchor = cli_rpc_anchor(found);
   key->first_name = strchr(found->rest, '/') != NULL ? cli_rpc_first_name(found) : NULL;
   return CLI_OK;
 }
@@ -153,13 +196,12 @@ static int make_parents(Attempt *attempt) {
 /* Adds the key to the step of its file. Links can lead several keys to one file, and several keys can lie
  * below one missing name. */
 static int add_step(Attempt *attempt, Key *key) {
-  const char *name = key->first_name != NULL ? key->first_name : key->found->key;
+  const char *name = key->first_name != NULL ? key->first_name : key->name;
   CliStep *step = attempt->steps;
   while (step < attempt->steps + attempt->n_steps && strcmp(step->key, name) != 0)
     step++;
   if (step == attempt->steps + attempt->n_steps)
-    attempt->steps[attempt->n_steps++] =
-        (CliStep){.key = name, .anchor = cli_rpc_anchor(key->found)};
+    attempt->steps[attempt->n_steps++] = (CliStep){.key = name, .anchor = key->anchor};
   key->step = step;
   CliAction action = key->entry->action;
   if (key->first_name != NULL) /* A put is never carried out here, but it tests the permission. */
@@ -243,20 +285,23 @@ static int send_steps(Attempt *attempt) {
                                     cli_run.dry_run || has_failed, &refusal);
   if (status == CLI_CONFLICT || (status == CLI_OK && has_failed))
     return report_conflicts(attempt);
-  if (refusal.error == EISDIR || refusal.error == ENOENT || refusal.error == ESTALE)
+  if (refusal.error == EISDIR || refusal.error == ENOENT || refusal.error == ESTALE ||
+      (attempt->is_quick && (refusal.error == EINVAL || refusal.error == EFBIG)))
     return AGAIN;
   if (refusal.error != 0)
     return cli_batch_report(store, attempt->path, &refusal);
   return status == CLI_OK ? print_applied(attempt) : status;
 }
 
-static int try_once(const CliPath *top, const char *path, const GPtrArray *entries) {
-  g_auto(Attempt) attempt = {.top = top, .path = path};
+static int try_once(const CliPath *top, const char *path, const GPtrArray *entries,
+                    gboolean is_quick) {
+  g_auto(Attempt) attempt = {.top = top, .path = path, .is_quick = is_quick};
   int status = CLI_OK;
   while (status == CLI_OK && attempt.n_keys < entries->len) {
     Key *key = &attempt.keys[attempt.n_keys];
     key->entry = entries->pdata[attempt.n_keys++];
-    status = resolve(&attempt, key);
+    status = is_quick ? resolve_directory(&attempt, key, key > attempt.keys ? key - 1 : NULL)
+                      : resolve(&attempt, key);
   }
   /* The keys that have a directory come first, so that their own checks prevail. */
   for (guint i = 0; status == CLI_OK && i < 2 * attempt.n_keys; i++)
@@ -271,7 +316,7 @@ static int try_once(const CliPath *top, const char *path, const GPtrArray *entri
 
 int cli_txn_run(const CliPath *top, const char *path, const GPtrArray *entries) {
   for (guint i = 0; i < ATTEMPTS_MAX; i++) {
-    const int status = try_once(top, path, entries);
+    const int status = try_once(top, path, entries, i == 0);
     if (status != AGAIN)
       return status;
   }

@@ -61,6 +61,7 @@ passes "a put without ttl clears the deadline" not getfattr -n user.quorumfs.ttl
 ln -s bank/a link && ln -s bank dir
 txn -q . put link 5 put dir/b 6
 is "$(cat bank/a) $(cat bank/b)" "5 6" "a put follows symbolic links"
+passes "so does a check" txn . check link "$(stamp bank/a)"
 refused 2 "another step has too" "two names of one key are refused" . put link 1 put bank/a 2
 txn -q . delete link delete dir
 is "$(cat bank/a) $(ls link dir 2>/dev/null)" "5 " "a delete removes the link itself"
