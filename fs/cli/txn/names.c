@@ -33,7 +33,7 @@ static const char *find_fault(const CliEntry *entry, const char *top) {
   for (char **name = names; *name != NULL; name++)
     if (**name == '\0' || strcmp(*name, ".") == 0 || strcmp(*name, "..") == 0)
       return **name == '\0' ? "contains '//'" : "contains the name '.' or '..'";
-  if (*top == '\0' && strcmp(names[0], ".quorumfs") == 0)
+  if (*top == '\0' && g_strcmp0(names[0], ".quorumfs") == 0)
     return "uses the reserved name .quorumfs";
   g_autofree char *path = g_build_filename(top, key, NULL);
   if (cli_rpc_is_too_long(path))

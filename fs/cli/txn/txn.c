@@ -120,7 +120,7 @@ static int resolve_directory(const Attempt *attempt, Key *key, const Key *previo
   g_autofree char *above = g_path_get_dirname(key->entry->key),
                   *name = g_path_get_basename(key->entry->key),
                   *other = previous != NULL ? g_path_get_dirname(previous->entry->key) : NULL;
-  if (g_strcmp0(above, other) == 0) {
+  if (previous != NULL && strcmp(above, other) == 0) {
     const char *slash = strrchr(previous->name, '/');
     g_autofree char *start =
         g_strndup(previous->name, slash != NULL ? (gsize)(slash + 1 - previous->name) : 0);

@@ -123,7 +123,8 @@ refused 2 'has neither "value"' "a key needs a value" '{"key":"a"}'
 refused 2 '"value" must be a string' "a number is no value" '{"key":"a","value":80}'
 refused 2 "in base64" "invalid base64 is refused" '{"key":"a","value_base64":"a b="}'
 refused 2 "set-ID" "set-ID bits are refused" '{"key":"a","value":"","mode":"4755"}'
-refused 2 '"expires" must be a time' "a deadline needs its zone" '{"key":"a","value":"","expires":"2999-01-01T00:00:00"}'
+refused 2 '"expires" must be a time' "a deadline needs its zone" \
+  '{"key":"a","value":"","expires":"2999-01-01T00:00:00"}'
 refused 2 "quorumfs txn" "a condition is refused" '{"key":"a","value":"","if_timestamp":"0"}'
 refused 2 "both a file and the directory" "nothing is written through a link" \
   '{"key":"l","type":"symlink","value":"/tmp"} {"key":"l/x","value":""}'

@@ -34,7 +34,8 @@ result=$(txn --json bank put a 990 check a "$t" check b "$t" put b 1010 check ab
 new=$(stamp bank/a)
 is "$(jq -r '[.outcome, (.keys[] | .key + "=" + .timestamp)] | join(" ")' <<<"$result")" \
   "applied a=$new b=$new absent=0 no/such/key=0" "--json has the timestamp of each key"
-is "$(cat <&3) $(cat bank/a) $(ls bank | xargs)" "1000 990 a b" "an open file keeps its value, and checks create nothing"
+is "$(cat <&3) $(cat bank/a) $(ls bank | xargs)" "1000 990 a b" \
+  "an open file keeps its value, and checks create nothing"
 exec 3<&-
 is "$("$QUORUMFS" get --at previous bank/b)" 1000 "a replaced value goes to the trash"
 
@@ -136,7 +137,8 @@ if needs_root "other users have the permissions of put and delete"; then
   chmod 755 "$work" && cp "$QUORUMFS" "$work/quorumfs"
   other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$work/quorumfs" txn "$@"; }
   mkdir -m 1777 shared && mkdir -m 777 open && echo root >shared/roots && echo any >open/any && chmod 666 open/any
-  passes "another user changes what they may" other . put shared/own 1 mode shared/own 400 check bank/a "$(stamp bank/a)"
+  passes "another user changes what they may" \
+    other . put shared/own 1 mode shared/own 400 check bank/a "$(stamp bank/a)"
   is "$(stat -c '%u %a' shared/own)" "1234 400" "the new key is theirs"
   before=$(state)
   for steps in "put bank/a 0" "put bank/new 0" "delete shared/roots" "check tls/key 1" "check bank/private/k 0" \

@@ -19,7 +19,8 @@ for ((round = 0; round < ${ROUNDS:-6}; round++)); do
   is $? 0 "round $round: transfers go on across a node's crash"
   kill_daemon
   stop_transfers
-  [ "$end" = kill ] || python3 "$top/tests/lib/powerloss.py" cut "$live" "$disk" "$end" "$RANDOM" >>"$work/cuts" || exit 1
+  [ "$end" = kill ] || python3 "$top/tests/lib/powerloss.py" cut "$live" "$disk" "$end" "$RANDOM" >>"$work/cuts" ||
+    exit 1
   mount_store || exit 1
   sum_of "$mnt/bank" >>"$work/after"
 done

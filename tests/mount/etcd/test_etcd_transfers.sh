@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: transfers on two hosts keep their sum while etcd's leader dies, every recursive get meanwhile shows that sum, and
-# a reader on another host sees a transaction as a whole.
+# Goal: transfers on two hosts keep their sum while etcd's leader dies, every recursive get meanwhile shows that sum,
+# and a reader on another host sees a transaction as a whole.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 . "$top/tests/lib/transfers.sh"

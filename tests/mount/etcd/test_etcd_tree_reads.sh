@@ -1,6 +1,6 @@
 #!/bin/bash
-# Goal: reading a listed directory over etcd needs few requests for data and few packets, and still shows every change of
-# another host. tests/sim/etcd/read_ahead.c tests the changes that race with such a request.
+# Goal: reading a listed directory over etcd needs few requests for data and few packets, and still shows every change
+# of another host. tests/sim/etcd/read_ahead.c tests the changes that race with such a request.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -29,9 +29,11 @@ is "$(fetches read_all "$work/b/large")" "1 5 2" "a request fetches at most 64 K
 is "$(fetches cat "$work"/b/unlisted/{100,101,102})" "1 1 1" "nothing is fetched in advance without a listing"
 
 rm "$work/a/changed/107"
-is "$(fetches cat "$work"/b/changed/{100,101})" "1 7" "the rest of a directory is fetched, although a listed file is gone"
+is "$(fetches cat "$work"/b/changed/{100,101})" "1 7" \
+  "the rest of a directory is fetched, although a listed file is gone"
 value 1024 new >"$work/a/changed/102"
-is "$(cat "$work/b/changed/102")" "$(value 1024 new)" "a file that was fetched in advance shows another host's overwrite"
+is "$(cat "$work/b/changed/102")" "$(value 1024 new)" \
+  "a file that was fetched in advance shows another host's overwrite"
 printf more >>"$work/a/changed/103"
 is "$(cat "$work/b/changed/103")" "$(value 1024 old103)more" "it shows an append"
 mv "$work/a/changed/104" "$work/a/changed/105"

@@ -33,7 +33,8 @@ etcd_ctl put /web/site home >/dev/null && etcd_ctl put /web/site/about us >/dev/
 # Debian has no Consul, so this prints what its export would.
 consul() { echo '[{"key": "app/", "flags": 0, "value": ""}, {"key": "app/port", "flags": 0, "value": "ODA="}]'; }
 etcdctl_output=$(etcd_ctl get --prefix /web -w json)
-said=$(play "$(declare -f consul); etcdctl() { echo ${etcdctl_output@Q}; }; $(recipe "Migrate from Consul or etcd")" 2>&1)
+tools="$(declare -f consul); etcdctl() { echo ${etcdctl_output@Q}; }"
+said=$(play "$tools; $(recipe "Migrate from Consul or etcd")" 2>&1)
 has "$said" "the key 'web/site' is both a file and the directory" "import names the key that cannot be a file"
 is "$(cat kv/app/port) $(cat kv/web/site/index) $(cat kv/web/site/about)" "80 home us" "both stores are migrated"
 finish
