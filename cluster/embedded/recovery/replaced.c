@@ -7,6 +7,9 @@
  * may therefore keep the intent, on a node that never had the entries, and lose them. The entries are
  * then made again from the versions that the transaction is about to replace. Like all historical
  * versions, they reach each node before the transaction's records.
+ *
+ * The puts of a BATCH get their entries in the same way. These are replaced values, which `undelete`
+ * does not bring back.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/recovery/recovery_private.h"
@@ -66,7 +69,10 @@ static void keep(QfsRecovery *r, const QfsTxnWrite *write) {
   g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
   g_free(entry->key);
   entry->key = qfs_history_key(write->record->key, write->record->birth);
-  qfs_trash_entry_mark(entry, 0, write->record->attr.ctime_ns);
+  if (write->is_put)
+    qfs_trash_entry_mark_replaced(entry, write->record->attr.ctime_ns);
+  else
+    qfs_trash_entry_mark(entry, 0, write->record->attr.ctime_ns);
   /* After a degraded start, the version may come from an out-of-sync node, and its chunks may have
    * been collected. The trash then only records that the file was lost. */
   const gboolean is_intact =
@@ -74,8 +80,28 @@ static void keep(QfsRecovery *r, const QfsTxnWrite *write) {
   g_autoptr(QfsRecord) row = is_intact ? qfs_record_ref(entry) : qfs_history_loss_new(entry);
   if (!is_intact)
     row->birth = write->record->birth;
-  if (is_intact || write->record->key[0] != '/')
+  if (is_intact || qfs_trash_entry_leaves_loss(entry, write->record->key))
     qfs_recovery_take_record(r, row);
+}
+
+/* Returns TRUE if `write` is a put. An intent does not say so, and like a rename over a file, a put gives
+ * the name another file number. But it keeps the birth time, and takes its number from no other name. */
+static gboolean is_put(const QfsTxnWrite *writes, guint n, const QfsTxnWrite *write) {
+  const QfsRecord *base = write->base, *record = write->record;
+  if (!qfs_record_exists(base) || base->kind != QFS_KIND_VALUE || record->kind != QFS_KIND_VALUE ||
+      record->attr.btime_ns != base->attr.btime_ns ||
+      record->attr.mtime_ns != record->attr.ctime_ns)
+    return FALSE;
+  for (guint i = 0; i < n; i++)
+    if (qfs_record_exists(writes[i].base) && writes[i].base->number == record->number)
+      return FALSE;
+  return TRUE;
+}
+
+static gboolean needs_entry(const QfsTxnWrite *writes, guint n, guint i) {
+  const QfsRecord *base = writes[i].base;
+  return writes[i].is_put ? base->attr.size > 0 && base->digest != writes[i].record->digest
+                          : qfs_writes_delete_file(writes, n, i);
 }
 
 static void keep_deleted_by(QfsRecovery *r, const GPtrArray *records) {
@@ -86,10 +112,12 @@ static void keep_deleted_by(QfsRecovery *r, const GPtrArray *records) {
     if (record->key[0] != '/' || qfs_key_is_in(record->key, QFS_LINK_DIR))
       writes[n++] = (QfsTxnWrite){.base = base_of(r, record), .record = record};
   }
+  for (guint i = 0; i < n; i++)
+    writes[i].is_put = is_put(writes, n, &writes[i]);
   /* A file with an expiry time gets no entry. It may have been deleted because it expired, and
    * expired files do not go to the trash. */
   for (guint i = 0; i < n; i++)
-    if (qfs_writes_delete_file(writes, n, i) && qfs_expiry_of(writes[i].base) == 0 &&
+    if (needs_entry(writes, n, i) && qfs_expiry_of(writes[i].base) == 0 &&
         !has_entry(r, &writes[i]))
       keep(r, &writes[i]);
 }

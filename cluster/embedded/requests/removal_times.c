@@ -73,7 +73,7 @@ void qfs_removal_times_note_commit(const QfsQuorumTxn *t, guint64 seq) {
   GHashTable *removals = t->c->removal_times->removals;
   const QfsRequest *request = t->op->request;
   const gboolean is_removal =
-      request != NULL && request->type == QFS_REQUEST_REMOVE &&
+      request != NULL && (request->type == QFS_REQUEST_REMOVE || t->txn.batch != NULL) &&
       (request->dates_directories || (request->flags.remove & QFS_REMOVE_EXPIRED));
   for (guint i = 0; i < t->txn.n_writes; i++) {
     const QfsRecord *base = t->txn.writes[i].base, *record = t->txn.writes[i].record;
