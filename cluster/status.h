@@ -27,7 +27,8 @@ typedef enum {
   QFS_OVERFLOW, /* The stored timestamp is the maximum, so no newer version can be written. */
   QFS_INVALID,
   QFS_CANCELED,
-  QFS_BUSY, /* The node is in use and cannot be stopped or evicted, or a file lock conflicts. */
+  /* The node is in use and cannot be stopped or evicted, a file lock conflicts, or a BATCH starves. */
+  QFS_BUSY,
   QFS_TOO_MANY_LINKS, /* The file has the maximum number of hard links. */
   QFS_DENIED,         /* The permission check refused the request. Nothing was applied. */
   QFS_UNSUPPORTED,    /* The request needs snapshots, and the engine keeps no history. */

@@ -1,6 +1,8 @@
 /* txn.c - builds and frees the data structures that describe an etcd transaction. */
 #include "cluster/etcd/protocol/txn.h"
 
+#include <string.h>
+
 static void compare_clear(gpointer data) {
   EtcdCompare *compare = data;
   g_free(compare->key);
@@ -54,6 +56,25 @@ static gboolean any_writes(const GArray *ops) {
     if (g_array_index(ops, EtcdOp, i).kind != ETCD_GET)
       return TRUE;
   return FALSE;
+}
+
+static gsize item_bytes(const char *key, const char *end, GBytes *value) {
+  const gsize overhead = 64; /* The store's prefix and the encoding. */
+  return overhead + strlen(key) + (end != NULL ? overhead + strlen(end) : 0) +
+         (value != NULL ? g_bytes_get_size(value) : 0);
+}
+
+gsize etcd_txn_bytes(const EtcdTxn *txn) {
+  gsize bytes = 0;
+  for (guint i = 0; i < txn->compares->len; i++) {
+    const EtcdCompare *compare = &g_array_index(txn->compares, EtcdCompare, i);
+    bytes += item_bytes(compare->key, compare->end, compare->value);
+  }
+  for (guint i = 0; i < txn->then->len; i++) {
+    const EtcdOp *op = &g_array_index(txn->then, EtcdOp, i);
+    bytes += item_bytes(op->key, op->end, op->value);
+  }
+  return bytes;
 }
 
 gboolean etcd_txn_writes(const EtcdTxn *txn) {

@@ -17,6 +17,8 @@
  * With at most ETCD_NESTED_COMPARES_MAX conditions, there is room for ETCD_NESTED_OPS_MAX operations. */
 #define ETCD_NESTED_COMPARES_MAX 119
 #define ETCD_NESTED_OPS_MAX 1024
+/* etcd's default limit on the size of a request. */
+#define ETCD_REQUEST_BYTES_MAX (1536 * 1024)
 
 typedef enum {
   /* The key's mod_revision equals the given revision. An absent key or an empty range has
@@ -61,6 +63,9 @@ void etcd_txn_free(EtcdTxn *txn); /* Frees a transaction with its keys and value
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(EtcdTxn, etcd_txn_free)
 /* Returns TRUE if either branch of the transaction contains a put or a delete. */
 gboolean etcd_txn_writes(const EtcdTxn *txn);
+
+/* Returns the approximate size of the conditions and of `then` in a request to etcd. */
+gsize etcd_txn_bytes(const EtcdTxn *txn);
 
 /* Returns how many operations `then` may have. */
 static inline guint etcd_txn_ops_max(const EtcdTxn *txn) {

@@ -1,5 +1,7 @@
 /* deadlines.c - remembers when this host has seen each deadline. See deadlines.h. */
 #include "cluster/etcd/session/deadlines.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "storage/record/expiry.h"
 
 /* A commit takes up to this long to arrive, which postpones nothing. */
 #define DELIVERY_MS 100
@@ -38,7 +40,7 @@ static gint64 due_ms_of(const EtcdDeadlines *deadlines, const Sighting *sighting
   return end_ms - DELIVERY_MS > sighting->deadline_ms ? end_ms : sighting->deadline_ms;
 }
 
-void etcd_deadlines_follow(EtcdDeadlines *deadlines, EtcdLifetime lifetime) {
+static void note_sighting(EtcdDeadlines *deadlines, EtcdLifetime lifetime) {
   if (lifetime.ttl_ms <= 0 || lifetime.ttl_ms > G_MAXINT64 / 2)
     return;
   const gint64 now_us = etcd_now_us(io_of(deadlines));
@@ -53,6 +55,23 @@ void etcd_deadlines_follow(EtcdDeadlines *deadlines, EtcdLifetime lifetime) {
     sighting->end_ms = MAX(sighting->end_ms, due_ms_of(deadlines, other));
   g_hash_table_add(deadlines->seen, sighting);
   g_mutex_unlock(&deadlines->lock);
+}
+
+void etcd_deadlines_follow(EtcdDeadlines *deadlines, EtcdLifetime lifetime, const GArray *events) {
+  if (lifetime.ttl_ms <= 0 || lifetime.ttl_ms > lifetime.deadline_ms)
+    return;
+  note_sighting(deadlines, lifetime);
+  const gint64 written_ms = lifetime.deadline_ms - lifetime.ttl_ms;
+  for (guint i = 0; i < events->len; i++) {
+    const EtcdRow *row = &g_array_index(events, EtcdRow, i);
+    if (row->value == NULL || !g_str_has_prefix(row->key, ETCD_ENTRIES))
+      continue;
+    g_autoptr(QfsRecord) file =
+        etcd_record_decode(etcd_key_file(row->key), row->value, NULL, row->revision, NULL);
+    const gint64 deadline_ms = qfs_expiry_of(file);
+    if (deadline_ms != lifetime.deadline_ms)
+      note_sighting(deadlines, (EtcdLifetime){deadline_ms, deadline_ms - written_ms});
+  }
 }
 
 static gboolean is_obsolete(gpointer key, gpointer value, gpointer data) {

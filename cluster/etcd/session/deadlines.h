@@ -25,8 +25,9 @@ typedef struct {
 /* These functions initialize an empty table, which borrows `clock`, and free its memory. */
 void etcd_deadlines_init(EtcdDeadlines *deadlines, const EtcdStoreClock *clock);
 void etcd_deadlines_clear(EtcdDeadlines *deadlines);
-/* Notes the deadline, if any, of a commit that the watch has just delivered. */
-void etcd_deadlines_follow(EtcdDeadlines *deadlines, EtcdLifetime lifetime);
+/* Notes the deadlines, if any, of a commit that the watch has just delivered. The head states the
+ * `lifetime` of one, which also shows the writer's time for the others among the `events` (EtcdRow). */
+void etcd_deadlines_follow(EtcdDeadlines *deadlines, EtcdLifetime lifetime, const GArray *events);
 /* Forgets the deadlines that have passed, and those that have turned out to be right. */
 void etcd_deadlines_step(EtcdDeadlines *deadlines);
 /* Returns the time by the store's clock at which a file with this deadline is due on this host. */
