@@ -1,5 +1,6 @@
 /* batches.c - tests QFS_REQUEST_BATCH on the embedded engine (cluster/rules/batch.c). */
 #include "harness.h"
+#include "storage/record/history_key.h"
 #include "storage/record/trash_entry.h"
 
 #include <stdlib.h>
@@ -8,41 +9,6 @@
 
 #define ALL qfs_node_set_all(5)
 #define KEYS QFS_BATCH_KEYS_MAX
-
-static QfsRequest *put_step(const char *key, const char *value) {
-  QfsRequest *step = harness_put_request(key, value);
-  step->flags.write |= QFS_WRITE_PUT;
-  return step;
-}
-
-static QfsRequest *delete_step(const char *key) {
-  QfsRequest *step = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  step->flags.remove = QFS_REMOVE_NON_DIRECTORY;
-  return step;
-}
-
-static QfsRequest *check_step(const char *key, guint64 timestamp) {
-  QfsRequest *step = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
-  step->get.if_timestamp = timestamp;
-  return step;
-}
-
-static gint by_key(gconstpointer a, gconstpointer b) {
-  return strcmp((*(QfsRequest *const *)a)->key, (*(QfsRequest *const *)b)->key);
-}
-
-static QfsRequest *batch_of(GPtrArray *steps) {
-  g_ptr_array_sort(steps, by_key);
-  return qfs_batch_request_new(steps, NULL, NULL);
-}
-
-#define BATCH(...) batch_of_list((QfsRequest *const[]){__VA_ARGS__, NULL})
-static QfsRequest *batch_of_list(QfsRequest *const *list) {
-  GPtrArray *steps = g_ptr_array_new();
-  while (*list != NULL)
-    g_ptr_array_add(steps, *list++);
-  return batch_of(steps);
-}
 
 static Harness *harness_with_history(void) {
   Harness *harness = harness_new(5, 3);
@@ -78,9 +44,10 @@ static QfsRequest *generation_request(guint generation, guint first, guint n) {
   g_autofree char *value = g_strdup_printf("%u", generation);
   for (guint i = first; i < first + n; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
-    g_ptr_array_add(steps, is_deleted(i, generation) ? delete_step(key) : put_step(key, value));
+    g_ptr_array_add(steps, is_deleted(i, generation) ? harness_delete_step(key)
+                                                     : harness_put_step(key, value));
   }
-  return batch_of(steps);
+  return harness_batch_of(steps);
 }
 
 /* Returns the generation of the keys, which must all have the same one. */
@@ -184,6 +151,64 @@ static void test_recovery_repeats_no_trash_entry(void) {
   harness_free(harness);
 }
 
+/* Returns the trash entries as "KEY:KIND ", in a new string. */
+static char *describe_trash(Harness *harness) {
+  g_autofree char *dir = qfs_dir_text(QFS_ROOT_NUMBER),
+                  *key = g_strconcat(QFS_HISTORY_PREFIX, dir, NULL);
+  QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, key, NULL, NULL);
+  GString *text = g_string_new(NULL);
+  list->list.limit = KEYS;
+  g_assert_cmpint(ask(harness, list)->status, ==, QFS_OK);
+  for (guint i = 0; i < list->list.entries->len; i++) {
+    const QfsRecord *entry = list->list.entries->pdata[i];
+    guint64 until;
+    g_autofree char *name = qfs_history_key_original(entry->key, &until);
+    if (qfs_record_is_trash_entry(entry))
+      g_string_append_printf(text, "%s:%s ", name,
+                             qfs_trash_entry_is_replaced(entry) ? "replaced" : "deleted");
+  }
+  qfs_request_free(list);
+  return g_string_free(text, FALSE);
+}
+
+/* Interrupts a batch by a power failure, in which only `survivor` keeps its intent and trash entries.
+ * Returns TRUE if the recovery has completed the batch. */
+static gboolean recover_puts_and_deletion(guint survivor) {
+  Harness *harness = harness_with_history();
+  const char *const keys[] = {"changed", "removed", "same"};
+  for (guint i = 0; i < G_N_ELEMENTS(keys); i++)
+    g_assert_cmpint(harness_put(harness, keys[i], "old"), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  for (guint node = 1; node <= 5; node++)
+    harness_drop_requests(harness, node, HARNESS_TYPE(COMMIT) | HARNESS_TYPE(SYNC));
+  QfsRequest *batch =
+      HARNESS_BATCH(harness_put_step("changed", "new"), harness_delete_step("removed"),
+                    harness_put_step("same", "old"));
+  batch->now_ns = harness->env.wall_ms(&harness->env) * 1000000;
+  for (guint i = 0; i < G_N_ELEMENTS(keys); i++)
+    ((QfsRequest *)batch->batch.steps->pdata[i])->now_ns = batch->now_ns;
+  harness_submit(harness, batch);
+  harness_run(harness, 10000);
+  harness_lose_power(harness, QFS_NODE_BIT(survivor));
+  for (guint node = 1; node <= 5; node++)
+    harness_drop_requests(harness, node, 0);
+  g_assert_true(harness_start(harness));
+  g_autofree char *value = harness_get(harness, "changed"), *trash = describe_trash(harness);
+  const gboolean is_complete = g_str_equal(value, "new");
+  if (is_complete)
+    g_assert_cmpstr(trash, ==, "changed:replaced removed:deleted ");
+  qfs_request_free(batch);
+  harness_free(harness);
+  return is_complete;
+}
+
+static void test_recovery_tells_puts_from_deletions(void) {
+  guint completed = 0;
+  for (guint survivor = 1; survivor <= 5; survivor++)
+    completed += recover_puts_and_deletion(survivor);
+  g_assert_cmpuint(completed, >, 3);
+}
+
 static void test_new_directory_is_flushed_first(void) {
   /* The directory is on other nodes than the one that keeps the intent in a power failure. */
   Harness *harness = harness_new(5, 3);
@@ -192,8 +217,9 @@ static void test_new_directory_is_flushed_first(void) {
                   *inside = harness_child_key(dir, "inside");
   harness_run(harness, 2 * HARNESS_SECOND);
   g_assert_cmpint(harness_mkdir(harness, dir), ==, QFS_OK);
-  g_assert_cmpint(harness_wait(harness, BATCH(put_step(inside, "1"), put_step(outside, "1"))), ==,
-                  QFS_OK);
+  g_assert_cmpint(harness_wait(harness, HARNESS_BATCH(harness_put_step(inside, "1"),
+                                                      harness_put_step(outside, "1"))),
+                  ==, QFS_OK);
   harness_lose_power(harness, NODES(1));
   g_assert_true(harness_start(harness));
   harness_assert_value(harness, outside, "1");
@@ -229,7 +255,7 @@ static void test_checked_key_stays_locked(void) {
                   *checked = harness_key(harness, "checked", NODES(3, 4, 5));
   harness_slow_down(harness, 1, HARNESS_TYPE(APPLY), 50000);
   harness_slow_down(harness, 2, HARNESS_TYPE(APPLY), 50000);
-  QfsRequest *batch = BATCH(check_step(checked, 0), put_step(written, "1"));
+  QfsRequest *batch = HARNESS_BATCH(harness_check_step(checked, 0), harness_put_step(written, "1"));
   harness_submit(harness, batch);
   harness_run(harness, 5000);
   g_assert_cmpint(harness_put(harness, checked, "1"), ==, QFS_OK);
@@ -246,7 +272,7 @@ static void test_directory_key_does_not_deadlock(void) {
   harness_run(harness, 2 * HARNESS_SECOND);
   g_autofree char *key = harness_child_key("!", "file");
   QfsRequest *put = harness_put_request(key, "1"),
-             *batch = BATCH(check_step("!", 0), put_step(key, "2"));
+             *batch = HARNESS_BATCH(harness_check_step("!", 0), harness_put_step(key, "2"));
   put->dates_directories = TRUE;
   harness_submit(harness, put);
   harness_submit(harness, batch);
@@ -283,7 +309,7 @@ static QfsRequest *random_request(GRand *rand) {
   case 4:
     return qfs_request_new(QFS_REQUEST_REMOVE, entry, NULL, NULL);
   case 5:
-    return BATCH(check_step(dir, 0), put_step(entry, "x"));
+    return HARNESS_BATCH(harness_check_step(dir, 0), harness_put_step(entry, "x"));
   default:
     break;
   }
@@ -293,9 +319,10 @@ static QfsRequest *random_request(GRand *rand) {
                     *leaf = g_strdup_printf("%d", g_rand_int_range(rand, 0, 6)),
                     *key = harness_child_key(name, leaf);
     if (i == 0 || g_rand_boolean(rand))
-      g_ptr_array_add(steps, g_rand_boolean(rand) ? put_step(key, "x") : delete_step(key));
+      g_ptr_array_add(steps,
+                      g_rand_boolean(rand) ? harness_put_step(key, "x") : harness_delete_step(key));
   }
-  return batch_of(steps);
+  return harness_batch_of(steps);
 }
 
 typedef struct {
@@ -323,12 +350,12 @@ static QfsRequest *transfer_request(Harness *harness, GRand *rand) {
     const Account account = read_account(harness, (first + i) % ACCOUNTS);
     g_autofree char *key = g_strdup_printf("account%u", (first + i) % ACCOUNTS),
                     *value = g_strdup_printf("%d", account.balance + (i == 0 ? 1 - (int)n : 1));
-    QfsRequest *step = put_step(key, value);
+    QfsRequest *step = harness_put_step(key, value);
     step->flags.write |= QFS_WRITE_IF_TIMESTAMP;
     step->write.if_timestamp = account.timestamp;
     g_ptr_array_add(steps, step);
   }
-  return batch_of(steps);
+  return harness_batch_of(steps);
 }
 
 static void run_random(guint32 seed, guint *applied) {
@@ -401,9 +428,9 @@ static void test_claims_do_not_deadlock(void) {
     harness_wait_idle(copy, ALL);
     g_assert_cmpuint(harness_number_at(copy, "source"), !=, 0);
     g_assert_cmpuint(harness_number_at(copy, "outer"), !=, 0);
-    QfsRequest *requests[] = {BATCH(put_step(first, "1"), put_step(second, "1")),
-                              harness_two_keys(QFS_REQUEST_RENAME, "source", inner),
-                              harness_rmdir_request("outer")};
+    QfsRequest *requests[] = {
+        HARNESS_BATCH(harness_put_step(first, "1"), harness_put_step(second, "1")),
+        harness_two_keys(QFS_REQUEST_RENAME, "source", inner), harness_rmdir_request("outer")};
     harness_submit(copy, requests[0]);
     harness_run(copy, delay_us);
     harness_submit(copy, requests[1]);
@@ -426,33 +453,54 @@ static void test_refusals_change_nothing(void) {
   g_assert_cmpint(harness_link(harness, "linked", "other"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, "plain", "1"), ==, QFS_OK);
   g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
-  QfsRequest *old = put_step("plain", "2");
+  QfsRequest *old = harness_put_step("plain", "2");
   old->flags.write |= QFS_WRITE_TIMESTAMP;
   old->write.timestamp = 1;
   const struct {
     QfsRequest *step;
     QfsStatus status;
-  } cases[] = {
-      {put_step("linked", "2"), QFS_TOO_MANY_LINKS}, {delete_step("dir"), QFS_IS_DIRECTORY},
-      {put_step("large", large), QFS_TOO_BIG},       {put_step(astray, "2"), QFS_NOT_FOUND},
-      {check_step("plain", 0), QFS_STALE},           {old, QFS_STALE},
-      {check_step("!first", 0), QFS_INVALID}};
+  } cases[] = {{harness_put_step("linked", "2"), QFS_TOO_MANY_LINKS},
+               {harness_delete_step("dir"), QFS_IS_DIRECTORY},
+               {harness_put_step("large", large), QFS_TOO_BIG},
+               {harness_put_step(astray, "2"), QFS_NOT_FOUND},
+               {harness_check_step("plain", 0), QFS_STALE},
+               {old, QFS_STALE},
+               {harness_check_step("!first", 0), QFS_INVALID}};
   for (guint i = 0; i < G_N_ELEMENTS(cases); i++) {
-    g_assert_cmpint(harness_wait(harness, BATCH(put_step("!first", "2"), cases[i].step)), ==,
-                    cases[i].status);
+    g_assert_cmpint(
+        harness_wait(harness, HARNESS_BATCH(harness_put_step("!first", "2"), cases[i].step)), ==,
+        cases[i].status);
     harness_assert_value(harness, "!first", NULL);
   }
   g_assert_cmpint(harness_wait(harness, generation_request(1, 0, KEYS + 1)), ==, QFS_TOO_BIG);
   harness->full = ALL;
   g_assert_cmpint(harness_wait(harness, generation_request(1, 0, KEYS)), ==, QFS_NO_SPACE);
-  g_assert_cmpint(harness_wait(harness, BATCH(check_step("a", 0), put_step("b", "1"))), ==,
-                  QFS_NO_SPACE);
+  g_assert_cmpint(
+      harness_wait(harness, HARNESS_BATCH(harness_check_step("a", 0), harness_put_step("b", "1"))),
+      ==, QFS_NO_SPACE);
   harness_assert_value(harness, "key1", NULL);
   harness_kill(harness);
   harness->full = 0;
   harness->config.size_max = 40;
   g_assert_true(harness_start(harness));
   g_assert_cmpint(harness_wait(harness, generation_request(1, 0, KEYS)), ==, QFS_NO_SPACE);
+  harness_free(harness);
+}
+
+static void test_deletion_dates_its_directory(void) {
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_child_key("dir", "file");
+  g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, key, "1"), ==, QFS_OK);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  QfsRequest *batch = HARNESS_BATCH(harness_delete_step(key), harness_put_step("other", "1"));
+  const gint64 now_ns = batch->now_ns = harness->env.wall_ms(&harness->env) * 1000000;
+  batch->dates_directories = TRUE;
+  g_assert_cmpint(harness_wait(harness, batch), ==, QFS_OK);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  QfsRequest *get = ask(harness, qfs_request_new(QFS_REQUEST_GET, "dir", NULL, NULL));
+  g_assert_cmpint(get->record->attr.mtime_ns, >=, now_ns);
+  qfs_request_free(get);
   harness_free(harness);
 }
 
@@ -492,6 +540,9 @@ void add_batches_scenarios(void) {
   harness_add("/batches/claims-do-not-deadlock", test_claims_do_not_deadlock);
   harness_add("/batches/new-directory-is-flushed-first", test_new_directory_is_flushed_first);
   harness_add("/batches/recovery-repeats-no-trash-entry", test_recovery_repeats_no_trash_entry);
+  harness_add("/batches/recovery-tells-puts-from-deletions",
+              test_recovery_tells_puts_from_deletions);
+  harness_add("/batches/deletion-dates-its-directory", test_deletion_dates_its_directory);
   harness_add("/batches/snapshot-has-all-or-none", test_snapshot_has_all_or_none);
   harness_add("/batches/timed-out-batch-is-whole", test_timed_out_batch_is_whole);
   harness_add("/batches/crash-at-every-step", test_crash_at_every_step);

@@ -619,6 +619,40 @@ QfsRequest *harness_two_keys(QfsRequestType type, const char *key, const char *k
   return request;
 }
 
+QfsRequest *harness_put_step(const char *key, const char *value) {
+  QfsRequest *step = harness_put_request(key, value);
+  step->flags.write |= QFS_WRITE_PUT;
+  return step;
+}
+
+QfsRequest *harness_delete_step(const char *key) {
+  QfsRequest *step = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+  step->flags.remove = QFS_REMOVE_NON_DIRECTORY;
+  return step;
+}
+
+QfsRequest *harness_check_step(const char *key, guint64 timestamp) {
+  QfsRequest *step = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  step->get.if_timestamp = timestamp;
+  return step;
+}
+
+static gint by_key(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsRequest *const *)a)->key, (*(QfsRequest *const *)b)->key);
+}
+
+QfsRequest *harness_batch_of(GPtrArray *steps) {
+  g_ptr_array_sort(steps, by_key);
+  return qfs_batch_request_new(steps, NULL, NULL);
+}
+
+QfsRequest *harness_batch_of_list(QfsRequest *const *list) {
+  GPtrArray *steps = g_ptr_array_new();
+  while (*list != NULL)
+    g_ptr_array_add(steps, *list++);
+  return harness_batch_of(steps);
+}
+
 QfsStatus harness_put(Harness *harness, const char *key, const char *value) {
   return harness_wait(harness, harness_put_request(key, value));
 }
