@@ -65,7 +65,8 @@ echo old >app/linked && ln app/linked app/twin
 is "$(import --json app "$work/many" | jq .keys)" 1005 "input beyond the limits of a transaction is imported"
 is "$(cat app/current/*/* | wc -c)" $((1000 + 13 * 999 * 500)) "all of its small values are stored"
 passes "a large value is stored" cmp app/large "$work/large"
-is "$(stat -c %a app/large) $(cat app/twin) $(ls app/conf app/no 2>/dev/null | xargs)" "600 new app/conf: port" \
+is "$(stat -c %a app/large) $(cat app/twin) $(ls app/conf app/no 2>/dev/null | paste -sd " ")" \
+  "600 new app/conf: port" \
   "a hard link is written through, and keys are deleted"
 rm -r app/many app/large
 
@@ -76,7 +77,8 @@ is "$(cat app/conf/port) $("$QUORUMFS" get --json app/dated | jq -r .timestamp)"
 
 # ---- A round trip ----
 
-mkdir -p source/{empty,'a b',$'line\nbreak\xfe'} && chmod 1777 source/empty && cp "$work/large" source/large
+mkdir -p source/empty "source/a b" source/$'line\nbreak\xfe' &&
+  chmod 1777 source/empty && cp "$work/large" source/large
 printf '\0\xff' >source/$'line\nbreak\xfe/\xff' && : >'source/a b/"\' && chmod 4711 source/large
 ln -s $'/no\xffwhere' source/link && ln source/large source/twin && "$QUORUMFS" put -q source/brief x --ttl 1h
 lines() { "$QUORUMFS" get --json --recursive "$1" | sed -E 's/,?"timestamp":"[0-9]+"//' | cksum; }

@@ -22,7 +22,8 @@ refused() {
 echo old >gone && printf 'se\0cret' >"$work/secret"
 is "$(txn . put bank/a 1000 put ./bank/b 1000 load tls/key "$work/secret" mode tls/key 600 delete gone)" applied \
   "a transaction is applied"
-is "$(cat bank/a) $(cat bank/b) $(stat -c %a bank/a tls/key | xargs) $(ls | xargs)" "1000 1000 644 600 bank tls" \
+is "$(cat bank/a) $(cat bank/b) $(stat -c %a bank/a tls/key | xargs) $(ls | paste -sd " ")" \
+  "1000 1000 644 600 bank tls" \
   "it puts, deletes, sets a mode and creates parents"
 passes "load takes any bytes" cmp tls/key "$work/secret"
 t=$(stamp bank/a)
@@ -34,7 +35,7 @@ result=$(txn --json bank put a 990 check a "$t" check b "$t" put b 1010 check ab
 new=$(stamp bank/a)
 is "$(jq -r '[.outcome, (.keys[] | .key + "=" + .timestamp)] | join(" ")' <<<"$result")" \
   "applied a=$new b=$new absent=0 no/such/key=0" "--json has the timestamp of each key"
-is "$(cat <&3) $(cat bank/a) $(ls bank | xargs)" "1000 990 a b" \
+is "$(cat <&3) $(cat bank/a) $(ls bank | paste -sd " ")" "1000 990 a b" \
   "an open file keeps its value, and checks create nothing"
 exec 3<&-
 is "$("$QUORUMFS" get --at previous bank/b)" 1000 "a replaced value goes to the trash"
@@ -42,7 +43,7 @@ is "$("$QUORUMFS" get --at previous bank/b)" 1000 "a replaced value goes to the 
 errors=$(txn --json bank check a "$t" check b "$new" check c 7 check d/e 7 put b 0 put f/g 0 2>&1)
 is "$? $(jq -r '.code + ":" + .key + "=" + .timestamp' <<<"$errors" | xargs)" \
   "3 conflict:a=$new conflict:c=0 conflict:d/e=0" "a conflict names each failed check"
-is "$(cat bank/b) $(ls bank | xargs)" "1010 a b" "a conflict changes nothing"
+is "$(cat bank/b) $(ls bank | paste -sd " ")" "1010 a b" "a conflict changes nothing"
 refused 3 "a: the check fails: the current timestamp is $new" "0 requires an absent key" bank check a 0 put b 0
 is "$(txn -q bank check a 0 2>&1) $?" " 3" "with -q, a conflict shows only in the status"
 
@@ -123,7 +124,8 @@ lines="{\"key\":\"a\",\"value\":\"7\",\"timestamp\":\"$t\"}
 {\"key\":\"private/k\",\"value_base64\":\"AA==\",\"if_timestamp\":\"0\",\"ttl\":\"1h\"}
 {\"key\":\"b\",\"delete\":true}"
 passes "lines on standard input are one transaction" txn --timestamps check bank <<<"$lines"
-is "$(cat bank/a) $(stat -c %a bank/private) $(wc -c <bank/private/k) $(ls bank | xargs)" "7 700 1 a private" \
+is "$(cat bank/a) $(stat -c %a bank/private) $(wc -c <bank/private/k) $(ls bank | paste -sd " ")" \
+  "7 700 1 a private" \
   "they put, delete and create directories"
 refused 3 "a: the check fails" "--timestamps check makes each timestamp a condition" --timestamps check bank \
   <<<"${lines%%$'\n'*}"
