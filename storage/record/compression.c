@@ -21,6 +21,9 @@ G_STATIC_ASSERT(SAMPLE_RUNS *SAMPLE_RUN_BYTES <= PLAIN_MIN_BYTES);
 /* One chunk in this many is still tried. It is a prime, so that the attempts do not always meet the
  * same part of a layout whose period is a power of two. */
 #define PROBE_PERIOD 17
+/* The number of decoded frames that are kept, which is about one page of a listing, and their size. */
+#define DECODED_SLOTS 1024
+#define DECODED_MAX_BYTES 4096
 
 /* ---- Contexts ---- */
 
@@ -182,11 +185,8 @@ GBytes *qfs_compress_chunk(QfsCompressionHistory *history, QfsObjectId object, g
 
 /* ---- Decompression ---- */
 
-GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max) {
-  /* The results for an invalid frame and for an unknown size are larger than any limit. */
-  const guint64 size = len > 0 ? ZSTD_getFrameContentSize(frame, len) : 0;
-  if (size == 0 || size > MIN(size_max, PLAIN_MAX_BYTES) ||
-      ZSTD_findFrameCompressedSize(frame, len) != len)
+static GBytes *decode(gconstpointer frame, gsize len, gsize size) {
+  if (ZSTD_findFrameCompressedSize(frame, len) != len)
     return NULL;
   ZSTD_DCtx *context = pool_take(&decompressors);
   /* A failed allocation must not look like a corrupt row. */
@@ -196,6 +196,48 @@ GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max) {
   const gsize n = ZSTD_decompressDCtx(context, plain, size, frame, len);
   pool_return(&decompressors, context);
   return n == size ? g_bytes_new_take(g_steal_pointer(&plain), size) : NULL;
+}
+
+/* A recently decoded frame. Both fields are NULL in an unused slot. */
+typedef struct {
+  GMutex lock;
+  GBytes *frame, *plain;
+} Decoded;
+
+static Decoded decoded[DECODED_SLOTS];
+
+/* Returns a new reference to the slot's plain bytes if it has exactly this frame, or else NULL. */
+static GBytes *find_decoded(Decoded *slot, gconstpointer frame, gsize len) {
+  g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&slot->lock);
+  return slot->frame != NULL && g_bytes_get_size(slot->frame) == len &&
+                 memcmp(g_bytes_get_data(slot->frame, NULL), frame, len) == 0
+             ? g_bytes_ref(slot->plain)
+             : NULL;
+}
+
+/* The nodes of a listing read their replicas of a row at about the same time, and can share the result.
+ * The slot is not locked during the decoding, which is quicker than waking up a waiting thread. */
+static GBytes *shared_plain(gconstpointer frame, gsize len, gsize size) {
+  Decoded *slot = &decoded[qfs_digest(frame, len) % DECODED_SLOTS];
+  GBytes *plain = find_decoded(slot, frame, len);
+  if (plain != NULL || (plain = decode(frame, len, size)) == NULL)
+    return plain;
+  GBytes *copy = g_bytes_new(frame, len);
+  g_mutex_lock(&slot->lock);
+  g_autoptr(GBytes) old_frame = slot->frame, old_plain = slot->plain;
+  slot->frame = copy;
+  slot->plain = g_bytes_ref(plain);
+  g_mutex_unlock(&slot->lock);
+  return plain;
+}
+
+GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max) {
+  /* The results for an invalid frame and for an unknown size are larger than any limit. */
+  const guint64 size = len > 0 ? ZSTD_getFrameContentSize(frame, len) : 0;
+  if (size == 0 || size > MIN(size_max, PLAIN_MAX_BYTES))
+    return NULL;
+  return MAX(size, len) <= DECODED_MAX_BYTES ? shared_plain(frame, len, size)
+                                             : decode(frame, len, size);
 }
 
 guint64 qfs_frame_saved_bytes(gconstpointer frame, gsize len) {

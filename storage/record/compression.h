@@ -6,6 +6,7 @@
  * The replicas of a write compress the same bytes. The frames of the last few megabytes are therefore
  * cached, and only the first replica does the work. The cache keeps no reference to its input, which
  * may be a slice of a much larger buffer.
+ * Likewise, the replicas in a listing decompress the same frames, so the last short ones are cached.
  *
  * Threading: any thread may call these functions. Compression may wait for another thread that is
  * compressing the same bytes. Errors: a result of NULL, as described below.
@@ -39,7 +40,7 @@ GBytes *qfs_compress_chunk(QfsCompressionHistory *history, QfsObjectId object, g
                            GBytes *plain);
 /* Returns the content of the `len` bytes at `frame`, which may be corrupt or forged. Returns NULL
  * unless they are exactly one valid frame with a content size from 1 to `size_max` and at most
- * 64 KiB. Allocates no more than that size. */
+ * 64 KiB. Allocates no more than that size and a copy of a short frame. */
 GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max);
 /* Returns by how many bytes a frame of `len` bytes is shorter than the content that its header
  * states, or 0 if the header is invalid. */

@@ -68,6 +68,25 @@ static void test_replicas_share_one_frame(void) {
   }
 }
 
+static void test_replicas_share_decoded_bytes(void) {
+  g_autoptr(GBytes) plain = g_bytes_new_take(text_of(1, 1024), 1024);
+  g_autoptr(GBytes) frame = qfs_compress(plain);
+  const gsize n = g_bytes_get_size(frame);
+  g_autofree guint8 *copy = g_memdup2(g_bytes_get_data(frame, NULL), n);
+  g_autoptr(GBytes) first = qfs_decompress(g_bytes_get_data(frame, NULL), n, 1024);
+  g_autoptr(GBytes) second = qfs_decompress(copy, n, 1024);
+  g_assert_true(first == second);
+  /* Some of these corrupt frames fall into the slot of the intact one. */
+  for (gsize i = 0; i < n * 255; i++) {
+    g_autoptr(GBytes) intact = qfs_decompress(copy, n, 1024);
+    g_assert_true(g_bytes_equal(intact, plain));
+    copy[i % n] ^= (guint8)(i / n + 1);
+    g_autoptr(GBytes) corrupt = qfs_decompress(copy, n, 1024);
+    g_assert_true(corrupt != intact);
+    copy[i % n] ^= (guint8)(i / n + 1);
+  }
+}
+
 static void set_flag(gpointer flag) {
   *(gboolean *)flag = TRUE;
 }
@@ -446,6 +465,7 @@ int main(int argc, char **argv) {
   ADD("/compression/chunks-are-recovered", test_chunks_are_recovered);
   ADD("/compression/bad-frame-is-a-corrupt-chunk", test_bad_frame_is_a_corrupt_chunk);
   ADD("/compression/salvage-keeps-the-form-of-rows", test_salvage_keeps_the_form_of_rows);
+  g_test_add_func("/compression/replicas-share-decoded-bytes", test_replicas_share_decoded_bytes);
   g_test_add_func("/compression/cache-keeps-no-input-alive", test_cache_keeps_no_input_alive);
   ADD("/compression/saved-bytes-follow-the-rows", test_saved_bytes_follow_the_rows);
   ADD("/compression/conversion-counts-saved-bytes", test_conversion_counts_saved_bytes);
