@@ -15,6 +15,7 @@ char *cli_get_expires_text(gint64 deadline_ms) {
 
 #define ESCAPE_MAX 6
 #define BLOCK_BYTES 4096
+#define RUN_BYTES 32
 
 /* Writes the JSON escape of the character `c` to `to`, and returns its end. */
 static char *write_escape(char *to, guchar c) {
@@ -27,20 +28,38 @@ static char *write_escape(char *to, guchar c) {
                  ESCAPE_MAX);
 }
 
+/* Returns TRUE if none of the next RUN_BYTES bytes can need an escape. Has no early exit, so that the
+ * compiler can test them all at once. */
+static gboolean is_plain_run(const char *text) {
+  guint8 special = 0;
+  for (guint i = 0; i < RUN_BYTES; i++) {
+    const guchar c = (guchar)text[i];
+    special |= (c < ' ') | (c == '"') | (c == '\\') | (c == 0x7f) | (c == 0xc2);
+  }
+  return special == 0;
+}
+
 /* Appends whole UTF-8 characters as part of a JSON string. U+007F to U+009F are escaped too, because a
  * terminal would interpret them. A GString is too slow for single characters, so they are collected. */
 static void append_text(GString *out, const char *text, gsize len) {
   char block[ESCAPE_MAX * BLOCK_BYTES];
   for (gsize i = 0; i < len;) {
     char *to = block;
-    for (const gsize end = MIN(len, i + BLOCK_BYTES); i < end; i++) {
-      const guchar c = (guchar)text[i];
-      if (c < ' ' || c == '"' || c == '\\' || c == 0x7f)
-        to = write_escape(to, c);
-      else if (c == 0xc2 && i + 1 < len && (guchar)text[i + 1] < 0xa0)
-        to = write_escape(to, (guchar)text[++i]);
-      else
-        *to++ = (char)c;
+    for (const gsize end = MIN(len, i + BLOCK_BYTES); i < end;) {
+      if (end - i >= RUN_BYTES && is_plain_run(text + i)) {
+        to = mempcpy(to, text + i, RUN_BYTES);
+        i += RUN_BYTES;
+        continue;
+      }
+      for (const gsize run_end = MIN(end, i + RUN_BYTES); i < run_end; i++) {
+        const guchar c = (guchar)text[i];
+        if (c < ' ' || c == '"' || c == '\\' || c == 0x7f)
+          to = write_escape(to, c);
+        else if (c == 0xc2 && i + 1 < len && (guchar)text[i + 1] < 0xa0)
+          to = write_escape(to, (guchar)text[++i]);
+        else
+          *to++ = (char)c;
+      }
     }
     g_string_append_len(out, block, to - block);
   }

@@ -25,6 +25,7 @@
 /* The charge for the parts of a scan that are not counted. It also limits a user's read views. */
 #define SCAN_BYTES (128u << 10)
 #define UTF8_CHARACTER_MAX 4
+#define ASCII_RUN_BYTES 32
 
 typedef enum {
   SCAN_RECEIVING, /* The client writes its request. */
@@ -151,12 +152,24 @@ static QfsScanFrame frame_of(const QfsRecord *file) {
                         .deadline_ms = qfs_expiry_of(file)};
 }
 
+/* Has no early exit, so that the compiler can test all bytes at once. */
+static gboolean is_ascii_run(const char *data) {
+  guint8 others = 0;
+  for (guint i = 0; i < ASCII_RUN_BYTES; i++)
+    others |= (guint8)(data[i] - 1) >= 0x7f;
+  return others == 0;
+}
+
 /* Returns the length of the longest beginning of `data` that is UTF-8 without a NUL byte. */
 static gsize text_length(const char *data, gsize len) {
-  const char *end = data;
-  if (len > 0)
-    g_utf8_validate_len(data, len, &end);
-  return len > 0 ? (gsize)(end - data) : 0;
+  gsize at = 0;
+  while (len - at >= ASCII_RUN_BYTES && is_ascii_run(data + at))
+    at += ASCII_RUN_BYTES;
+  if (at == len)
+    return len;
+  const char *end;
+  g_utf8_validate_len(data + at, len - at, &end);
+  return (gsize)(end - data);
 }
 
 /* ---- Files ---- */

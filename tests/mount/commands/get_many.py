@@ -129,6 +129,16 @@ def part_values():
         [key for key, line in dump.by_key.items() if "value" in line], ["inline", "text"], "only text is not in base64"
     )
 
+    # Plain text is tested in runs of 32 bytes.
+    specials = [b"\0", b"\x1f", b'"', b"\\", b"\x7f", b"\x80", b"\xc2\x85", b"\xc2\xa0", b"\xff"]
+    mixed = [b"a" * at + special + b"b" * 70 for special in specials for at in (0, 31, 32, 63)]
+    for i, value in enumerate(mixed):
+        write(f"mixed/{i:02}", value)
+    dump = Dump("-r", "mixed")
+    check([value for _, value in dump.pairs], mixed, "a special byte is noticed within plain text")
+    check([raw for raw in (b"\x7f", b"\xc2\x85") if raw in dump.text], [], "it is escaped there too")
+    check(sum("value" not in line for line in dump.lines), 12, "it selects base64 if it is not text")
+
 
 def part_paths():
     write("p/one/k", b"1")
