@@ -6,6 +6,7 @@ rivals    rename, overwrite and remove the keys of ROUNDS transactions meanwhile
 """
 
 import contextlib
+import errno
 import multiprocessing
 import os
 import random
@@ -67,7 +68,7 @@ def reader(directory, chance):
 def rival(directory, chance):
     while not stop.is_set():
         a, b = (f"{directory}/{key}" for key in chance.sample(range(KEYS), 2))
-        with contextlib.suppress(FileNotFoundError):
+        try:
             action = chance.randrange(5)
             if action == 0:
                 os.rename(a, b)
@@ -79,6 +80,8 @@ def rival(directory, chance):
             else:
                 with open(a, "wb" if action == 3 else "ab", buffering=0) as file:
                     file.write(b"1")
+        except OSError as error:  # The kernel retries only once if a name gets another file.
+            assert error.errno in (errno.ENOENT, errno.ESTALE), error
 
 
 def main():
