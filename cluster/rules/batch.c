@@ -11,7 +11,8 @@
 static gboolean is_step(const QfsRequest *step) {
   static const guint put = QFS_WRITE_PUT | QFS_WRITE_REPLACE;
   static const guint put_options = QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP | QFS_WRITE_IF_TIMESTAMP |
-                                   QFS_WRITE_TTL | QFS_WRITE_MODE | QFS_WRITE_SPARE_TOMBSTONES;
+                                   QFS_WRITE_TTL | QFS_WRITE_MODE | QFS_WRITE_LISTED_MODE |
+                                   QFS_WRITE_SPARE_TOMBSTONES;
   static const guint remove_options = QFS_REMOVE_TIMESTAMP | QFS_REMOVE_IF_TIMESTAMP;
   if (step->key[0] == '\0' || step->key[0] == '/')
     return FALSE;

@@ -67,13 +67,14 @@ static void append_text(GString *out, const char *text, gsize len) {
 
 void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
                         GString *out) {
-  *line = (CliGetLine){.file = *file};
+  *line = (CliGetLine){.file = *file, .top_mode = line->top_mode};
   if (g_utf8_validate_len(key->str, key->len, NULL)) {
     g_string_append(out, "{\"key\":\"");
     append_text(out, key->str, key->len);
   } else {
     g_autofree char *encoded = g_base64_encode((const guchar *)key->str, key->len);
-    g_string_append(g_string_append(out, "{\"key_base64\":\""), encoded);
+    g_string_append(out, "{\"key_base64\":\"");
+    g_string_append(out, encoded);
   }
   if (S_ISDIR(file->mode)) {
     g_string_append(out, "\",\"type\":\"directory");
@@ -113,11 +114,14 @@ void cli_get_line_end(CliGetLine *line, GString *out) {
     for (int shift = 9; shift >= 0; shift -= 3)
       g_string_append_c(out, (char)('0' + (mode >> shift & 7)));
   }
+  if (line->top_mode != 0)
+    g_string_append_printf(out, "\",\"top_mode\":\"%04o", line->top_mode & 01777);
   g_string_append(out, "\",\"timestamp\":\"");
   g_string_append(out, qfs_decimal(file->timestamp, &(QfsDecimal){0}));
   if (file->deadline_ms != 0) {
     g_autofree char *expires = cli_get_expires_text(file->deadline_ms);
-    g_string_append(g_string_append(out, "\",\"expires\":\""), expires);
+    g_string_append(out, "\",\"expires\":\"");
+    g_string_append(out, expires);
   }
   g_string_append(out, "\"}\n");
 }

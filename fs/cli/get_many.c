@@ -115,8 +115,11 @@ static gboolean take_file(Dump *dump, const QfsScanFrame *frame, const char *nam
                is_given ? "not a regular file" : "skipped, because a special file is not a key");
     return FALSE;
   }
-  if (dump->is_single && is_given && S_ISDIR(frame->mode))
+  if (dump->is_single && is_given && S_ISDIR(frame->mode)) {
+    dump->line.top_mode =
+        (frame->mode & (S_IROTH | S_IXOTH)) != (S_IROTH | S_IXOTH) ? frame->mode : 0;
     return FALSE;
+  }
   set_key(dump, frame, name, dump->is_single && !is_given);
   cli_get_line_begin(&dump->line, frame, dump->key, dump->out);
   return TRUE;

@@ -22,6 +22,8 @@ char *cli_get_expires_text(gint64 deadline_ms);
 typedef struct {
   QfsScanFrame file;
   gint base64_state, base64_save;
+  /* The mode of the directory to which the keys are relative, if that is not open to all, or else 0. */
+  guint32 top_mode;
 } CliGetLine;
 
 /* Appends the line for a QFS_SCAN_FILE to `out`, up to the beginning of its value. */

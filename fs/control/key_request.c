@@ -62,7 +62,8 @@ static gboolean parse_prefix(ControlKeyRequest *self, char ***words) {
                                  !take_number(words, 10, 1, G_MAXUINT64, &self->ino)))
     return FALSE;
   self->only_checks = take_word(words, "check");
-  self->has_mode = take_word(words, "mode");
+  self->is_mode_listed = take_word(words, "listed-mode");
+  self->has_mode = self->is_mode_listed || take_word(words, "mode");
   if (self->has_mode && !take_number(words, 8, 0, 0777, &self->mode))
     return FALSE;
   if (take_word(words, "until"))
@@ -140,8 +141,10 @@ void control_key_request_found(ControlKeyRequest *self, QfsStatus status, const 
  * put with a mode may replace a read-only value. */
 static QfsStatus check_mode_change(const GPtrArray *above, const QfsRecord *file,
                                    const ControlKeyRequest *self) {
+  const mode_t present =
+      self->is_mode_listed ? qfs_acl_mode_without(file->xattrs, file->attr.mode) : file->attr.mode;
   if (self->caller->uid != file->attr.uid)
-    return self->caller->uid == 0 || (file->attr.mode & 0777) == self->mode
+    return self->caller->uid == 0 || (present & 0777) == self->mode
                ? qfs_access_permits_put(above, file, self->caller)
                : QFS_DENIED;
   g_autoptr(QfsRecord) writable = qfs_record_copy(file);
@@ -188,7 +191,8 @@ static void fill_in_put(const ControlKeyRequest *self, QfsEngine *engine, QfsReq
                          (self->conditional ? QFS_WRITE_IF_TIMESTAMP : 0) |
                          (self->follows_deletions ? 0 : QFS_WRITE_SPARE_TOMBSTONES) |
                          (self->ttl_ms != 0 ? QFS_WRITE_TTL : 0) |
-                         (self->has_mode ? QFS_WRITE_MODE : 0);
+                         (self->has_mode ? QFS_WRITE_MODE : 0) |
+                         (self->is_mode_listed ? QFS_WRITE_LISTED_MODE : 0);
   request->write.timestamp = self->timestamp;
   request->write.if_timestamp = self->if_timestamp;
   request->write.mode = (guint32)self->mode;

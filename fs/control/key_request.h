@@ -19,7 +19,7 @@ typedef struct {
   char *path; /* NULL until the line is parsed. */
   /* The identity of the directory after `depth` names of the path, or 0 if none was given. */
   guint64 depth, ino;
-  gboolean has_timestamp, conditional, only_checks, has_mode;
+  gboolean has_timestamp, conditional, only_checks, has_mode, is_mode_listed;
   guint64 timestamp, if_timestamp, umask, mode;
   guint64 ttl_ms, deadline_ms; /* Both are 0 if the key is not to expire. */
 

@@ -60,7 +60,8 @@ void cli_rpc_append_line(GString *out, const CliAction *action, CliAnchor anchor
   g_string_append_printf(out, "in %u %" G_GUINT64_FORMAT " %s", anchor.depth, anchor.ino,
                          only_checks ? "check " : "");
   if (action->has_mode)
-    g_string_append_printf(out, "mode %o ", action->mode);
+    g_string_append_printf(out, "%smode %o ", action->is_mode_listed ? "listed-" : "",
+                           action->mode);
   if (action->ttl_ms != 0)
     g_string_append_printf(out, "ttl %" G_GUINT64_FORMAT "ms ", action->ttl_ms);
   else if (action->deadline_ms != 0)

@@ -15,6 +15,7 @@ typedef struct {
   guint64 if_timestamp; /* The timestamp that the key must have, or 0 if it must be absent. */
   guint64 timestamp;    /* Of the change, in place of the store's clock. */
   guint mode;
+  gboolean is_mode_listed;     /* The mode stands for a whole ACL, as in the lines of `get`. */
   guint64 ttl_ms, deadline_ms; /* Both are 0 if the key is not to expire. */
 } CliAction;
 

@@ -6,6 +6,7 @@
 static void entry_free(gpointer data) {
   CliEntry *entry = data;
   g_free(entry->key);
+  g_clear_pointer(&entry->whole_key, g_bytes_unref);
   g_clear_pointer(&entry->value, g_bytes_unref);
   g_free(entry);
 }
@@ -46,10 +47,13 @@ static G_GNUC_PRINTF(3, 4) void set_formatted(json_t *line, const char *name, co
   qfs_json_set_text(line, name, text);
 }
 
-gboolean cli_entry_print(const CliEntry *entry) {
+gboolean cli_entry_print(const CliEntry *entry, int top_mode) {
   const CliAction *action = &entry->action;
   g_autoptr(json_t) line = cli_json_result();
-  set_bytes(line, "key", entry->key, strlen(entry->key));
+  gsize len = strlen(entry->key);
+  const char *key =
+      entry->whole_key != NULL ? g_bytes_get_data(entry->whole_key, &len) : entry->key;
+  set_bytes(line, "key", key, len);
   if (entry->type != CLI_ENTRY_VALUE)
     qfs_json_set_text(line, "type", entry->type == CLI_ENTRY_SYMLINK ? "symlink" : "directory");
   if (action->verb == CLI_VERB_DELETE)
@@ -58,6 +62,8 @@ gboolean cli_entry_print(const CliEntry *entry) {
     set_bytes(line, "value", g_bytes_get_data(entry->value, NULL), g_bytes_get_size(entry->value));
   if (action->has_mode)
     set_formatted(line, "mode", "%04o", action->mode);
+  if (top_mode >= 0)
+    set_formatted(line, "top_mode", "%04o", (guint)top_mode);
   if (action->has_timestamp)
     set_formatted(line, "timestamp", "%" G_GUINT64_FORMAT, action->timestamp);
   if (action->ttl_ms != 0)

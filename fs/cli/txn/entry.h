@@ -10,7 +10,8 @@
 typedef enum { CLI_ENTRY_VALUE, CLI_ENTRY_DIRECTORY, CLI_ENTRY_SYMLINK } CliEntryType;
 
 typedef struct {
-  char *key; /* Relative to the command's directory. */
+  char *key;         /* Relative to the command's directory. */
+  GBytes *whole_key; /* All of a key that has a NUL byte, and otherwise NULL. */
   CliEntryType type;
   CliAction action; /* A directory or symbolic link has the verb of a put. */
   GBytes *value;    /* The value of a put or the target of a link; otherwise NULL. */
@@ -25,7 +26,7 @@ CliEntry *cli_entries_add(GPtrArray *entries, char *key);
 /* Parses octal permission bits, of which only a directory may have the sticky bit. */
 gboolean cli_entry_parse_mode(CliEntry *entry, const char *text);
 /* Prints an entry as the line of JSON that cli_read_entries takes. */
-gboolean cli_entry_print(const CliEntry *entry);
+gboolean cli_entry_print(const CliEntry *entry, int top_mode);
 
 /* ---- steps.c ---- */
 
@@ -43,6 +44,7 @@ typedef struct {
   guint64 keys_max;       /* Reading stops after one entry more than this. */
   /* Outputs: the etcd keys that were skipped for their leases, and Consul's keys with flags. */
   guint64 leased, flagged;
+  int top_mode; /* Output: the mode of the private directory that the keys come from, or -1. */
 } CliReading;
 
 /* Adds the entries of the JSON that `fd` yields. `name` stands for it in messages. Returns an exit status. */

@@ -119,8 +119,10 @@ static gboolean read_deadline(const Reader *reader, const json_t *line, CliActio
 static CliEntry *add_entry(const Reader *reader, const char *key, gsize len) {
   const char *nul = len > 0 ? memchr(key, '\0', len) : NULL;
   CliEntry *entry = cli_entries_add(reader->entries, g_strndup(len > 0 ? key : "", len));
-  if (nul != NULL)
+  if (nul != NULL) {
+    entry->whole_key = g_bytes_new(key, len);
     entry->objection = "is followed by a NUL byte, which no name can contain";
+  }
   return entry;
 }
 
@@ -168,8 +170,9 @@ static gboolean map_spooled(const Reader *reader) {
 
 static gboolean check_members(const Reader *reader, json_t *line) {
   static const char *const known[] = {
-      "key",     "value", "mode",   "timestamp",    "command", "key_base64", "value_base64", "type",
-      "expires", "ttl",   "delete", "if_timestamp", "version", "at",         "dry_run",      NULL};
+      "key",          "value", "mode",    "timestamp", "command", "key_base64",
+      "value_base64", "type",  "expires", "ttl",       "delete",  "if_timestamp",
+      "version",      "at",    "dry_run", "top_mode",  NULL};
   for (void *at = json_object_iter(line); at != NULL; at = json_object_iter_next(line, at))
     if (!g_strv_contains(known, json_object_iter_key(at)))
       return REFUSE(reader, "unknown member \"%.100s\"", json_object_iter_key(at));
@@ -209,6 +212,7 @@ static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry
            REFUSE(reader, "the key has neither \"value\", \"value_base64\" nor \"delete\"");
   if (mode != NULL && !cli_entry_parse_mode(entry, mode))
     return REFUSE(reader, "\"mode\" must be an octal string such as \"0644\", without set-ID bits");
+  entry->action.is_mode_listed = TRUE;
   if (!read_deadline(reader, line, &entry->action))
     return FALSE;
   if (entry->type != CLI_ENTRY_VALUE && entry->action.ttl_ms + entry->action.deadline_ms != 0)
@@ -217,9 +221,20 @@ static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry
   return is_directory || set_value(reader, entry, g_steal_pointer(&value));
 }
 
+static gboolean read_top_mode(const Reader *reader, const json_t *line) {
+  const char *text = text_of(line, "top_mode");
+  CliEntry top = {.type = CLI_ENTRY_DIRECTORY};
+  if (text != NULL && !cli_entry_parse_mode(&top, text))
+    return REFUSE(reader, "\"top_mode\" must be an octal string such as \"0700\"");
+  if (text != NULL)
+    reader->reading->top_mode &= (int)top.action.mode;
+  return TRUE;
+}
+
 static gboolean read_line(Reader *reader, json_t *line) {
   g_autoptr(GBytes) key = NULL;
-  if (!check_members(reader, line) || !read_bytes(reader, line, "key", &key))
+  if (!check_members(reader, line) || !read_top_mode(reader, line) ||
+      !read_bytes(reader, line, "key", &key))
     return FALSE;
   if (key == NULL)
     return REFUSE(reader,
@@ -293,6 +308,7 @@ int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *e
   g_autoptr(GArray) spooled = g_array_new(FALSE, FALSE, sizeof(Spooled));
   Reader reader = {stream, reading, entries, .spool = -1, .spooled = spooled};
   int status = CLI_OK;
+  reading->top_mode = -1;
   while (status == CLI_OK && entries->len <= reading->keys_max) {
     g_autoptr(json_t) value = cli_json_stream_next(stream, &status);
     if (value == NULL)

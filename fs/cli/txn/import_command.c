@@ -51,7 +51,8 @@ typedef struct {
 
 static int put_alone(Import *import, CliStep *step) {
   CliRefusal refusal;
-  const int status = cli_batch_send_alone(import->top->store, import->path, step, &refusal);
+  g_autofree char *path = g_build_filename(import->top->store->path, step->key, NULL);
+  const int status = cli_batch_send_alone(import->top->store, path, step, &refusal);
   import->has_changed |= status == CLI_OK || status == CLI_UNKNOWN;
   /* ERANGE says that the key was deleted with its directory after the given timestamp. */
   if (status == CLI_CONFLICT || refusal.error == ERANGE) {
@@ -140,7 +141,7 @@ static int write_entries(Import *import, GPtrArray *entries) {
     cli_progress_set(i, entries->len);
     status = entry->type == CLI_ENTRY_VALUE ? store(import, entry) : flush(import);
     if (status == CLI_OK && entry->type == CLI_ENTRY_SYMLINK)
-      import->has_changed |= (status = cli_tree_link(import->tree, entry)) == CLI_OK;
+      status = cli_tree_link(import->tree, entry, &import->has_changed);
   }
   if (status == CLI_OK)
     status = flush(import);
@@ -150,7 +151,7 @@ static int write_entries(Import *import, GPtrArray *entries) {
     status = cli_tree_finish(import->tree);
   if (status == CLI_OK || !import->has_changed)
     return status;
-  cli_error("import: the import is incomplete; it is safe to repeat it");
+  cli_error("import: the import is incomplete; you can repeat it once the cause is gone");
   return CLI_UNKNOWN;
 }
 
@@ -185,6 +186,25 @@ static void survey(Import *import, GPtrArray *entries) {
   }
 }
 
+/* Lists the values that the store cannot hold. */
+static gboolean check_sizes(const Import *import, const GPtrArray *entries) {
+  g_autoptr(json_t) status = cli_read_status(import->top->store, NULL);
+  const gboolean is_limited =
+      cli_status_is_multihost(status) && json_is_null(json_object_get(status, "s3"));
+  gboolean fit = TRUE;
+  for (guint i = 0; is_limited && i < entries->len; i++) {
+    const CliEntry *entry = entries->pdata[i];
+    if (entry->value == NULL || g_bytes_get_size(entry->value) <= QFS_ETCD_VALUE_MAX)
+      continue;
+    cli_fail(CLI_CODE_TOO_LARGE,
+             "import: the value of '%s' exceeds 8 MiB, the limit of a store in etcd without the "
+             "option s3",
+             entry->key);
+    fit = FALSE;
+  }
+  return fit;
+}
+
 static void append_count(GString *text, guint64 count, const char *what) {
   if (count > 0)
     g_string_append_printf(text, "; skipped %" G_GUINT64_FORMAT " %s", count, what);
@@ -211,11 +231,10 @@ static int print_result(const Import *import) {
 static int run(Import *import, GPtrArray *entries) {
   const gboolean prints_lines = cli_run.dry_run && cli_run.json && !cli_run.quiet;
   for (guint i = 0; prints_lines && i < entries->len; i++)
-    if (!cli_entry_print(entries->pdata[i]))
+    if (!cli_entry_print(entries->pdata[i], import->reading.top_mode))
       return CLI_FAILED;
   survey(import, entries);
-  if (!cli_check_names(entries, import->top->key))
-    return CLI_USAGE;
+
   if (import->reading.flagged > 0)
     cli_warn("import: the flags of %" G_GUINT64_FORMAT " of Consul's keys are dropped",
              import->reading.flagged);
@@ -224,8 +243,11 @@ static int run(Import *import, GPtrArray *entries) {
         "import: %" G_GUINT64_FORMAT
         " of etcd's keys have a lease, and are skipped because the input lacks their time to live",
         import->reading.leased);
-  g_autoptr(CliTree) tree = import->tree = cli_tree_new(import->top, entries);
-  int status = cli_tree_check(tree);
+  if (!cli_check_names(entries, import->top->key))
+    return CLI_USAGE;
+  g_autoptr(CliTree) tree = import->tree =
+      cli_tree_new(import->top, import->reading.top_mode, entries);
+  int status = check_sizes(import, entries) ? cli_tree_check(tree) : CLI_FAILED;
   if (status == CLI_OK && !cli_run.dry_run)
     status = write_entries(import, entries);
   return status == CLI_OK && !prints_lines ? print_result(import) : status;

@@ -2,19 +2,22 @@
 #include "fs/cli/txn/import_tree.h"
 
 #include "fs/cli/history/compare.h"
+#include "storage/record/acl.h"
 #include "storage/record/hash.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 typedef struct {
-  char *key;             /* Relative to the top, for which it is empty. */
-  const CliEntry *entry; /* NULL if the input only implies the directory. */
-  gboolean is_needed;    /* FALSE if only deletions lie below it. */
+  char *key;          /* Relative to the top, for which it is empty. */
+  int mode;           /* The mode that the directory is to have, or -1. */
+  gboolean is_needed; /* FALSE if only deletions lie below it. */
   /* Maps the names of the input in this directory to their types (DT_*), or to DT_UNKNOWN for a deletion. */
   GHashTable *types;
   guint64 ino; /* 0 while the directory is not known to exist. */
@@ -70,8 +73,8 @@ static Directory *plan_directory(CliTree *tree, const char *key, gboolean is_nee
   const gboolean is_new = directory == NULL;
   if (is_new) {
     directory = g_new(Directory, 1);
-    *directory =
-        (Directory){.key = g_strdup(key), .types = g_hash_table_new(qfs_str_hash, g_str_equal)};
+    *directory = (Directory){
+        .key = g_strdup(key), .mode = -1, .types = g_hash_table_new(qfs_str_hash, g_str_equal)};
   }
   if (*key != '\0' && (is_new || is_needed > directory->is_needed)) {
     g_autofree char *above = parent_of(key);
@@ -86,15 +89,16 @@ static Directory *plan_directory(CliTree *tree, const char *key, gboolean is_nee
   return directory;
 }
 
-CliTree *cli_tree_new(CliPath *top, const GPtrArray *entries) {
+CliTree *cli_tree_new(CliPath *top, int top_mode, const GPtrArray *entries) {
   CliTree *tree = g_new(CliTree, 1);
   *tree = (CliTree){top, g_hash_table_new(qfs_str_hash, g_str_equal),
                     g_ptr_array_new_with_free_func(directory_free)};
-  plan_directory(tree, "", TRUE);
+  plan_directory(tree, "", TRUE)->mode = top->error == ENOENT ? top_mode : -1;
   for (guint i = 0; i < entries->len; i++) {
     const CliEntry *entry = entries->pdata[i];
     if (entry->type == CLI_ENTRY_DIRECTORY)
-      plan_directory(tree, entry->key, TRUE)->entry = entry;
+      plan_directory(tree, entry->key, TRUE)->mode =
+          entry->action.has_mode ? (int)entry->action.mode : -1;
     else
       plan_name(tree, entry->key,
                 entry->action.verb != CLI_VERB_PUT ? DT_UNKNOWN
@@ -119,7 +123,7 @@ static int open_directory(const CliTree *tree, const char *key, int flags) {
 
 static int fail_at(const CliTree *tree, const char *key, int error) {
   g_autofree char *path = g_build_filename(tree->top->absolute, key, NULL);
-  return cli_rpc_failed_in_store(tree->top->store, path, error);
+  return cli_rpc_failed(path, error, cli_explain(tree->top->store, error));
 }
 
 static Directory *directory_above(const CliTree *tree, const char *key) {
@@ -184,12 +188,26 @@ int cli_tree_check(CliTree *tree) {
 
 /* ---- Changing ---- */
 
-static gboolean has_mode(const Directory *directory) {
-  return directory->entry != NULL && directory->entry->action.has_mode;
+/* Returns `error`, and notes whether the call that has ended with it may have taken effect. */
+static int note_outcome(int error, gboolean *out_has_changed) {
+  *out_has_changed |=
+      error == 0 || error == ETIMEDOUT || error == ENOTCONN || error == ECONNABORTED;
+  return error;
+}
+
+/* Returns the mode with which `get` lists the directory at `path`, whose real mode is `mode`. */
+static mode_t listed_mode(const char *path, mode_t mode) {
+  g_autofree char *acl = g_malloc(XATTR_SIZE_MAX);
+  const gssize len = getxattr(path, QFS_XATTR_ACCESS_ACL, acl, XATTR_SIZE_MAX);
+  g_autoptr(GBytes) none = qfs_bytes_none(), xattrs = NULL;
+  return len > 0 && qfs_xattrs_change(none, QFS_XATTR_ACCESS_ACL, acl, (gsize)len, QFS_XATTR_SET,
+                                      &xattrs) == 0
+             ? qfs_acl_mode_without(xattrs, mode)
+             : mode;
 }
 
 /* Notes the directory's inode number, and gives it its mode plus the bits `added`. The set-group-ID bit
- * stays. Returns 0 or an errno value. */
+ * stays, and so does an ACL that the mode describes. Returns 0 or an errno value. */
 static int set_mode(const CliTree *tree, Directory *directory, mode_t added,
                     gboolean *out_has_changed) {
   g_auto(CliFd) fd = open_directory(tree, directory->key, O_PATH);
@@ -197,29 +215,30 @@ static int set_mode(const CliTree *tree, Directory *directory, mode_t added,
   if (fd < 0 || fstat(fd, &st) != 0)
     return errno;
   directory->ino = st.st_ino;
-  if (!has_mode(directory))
+  if (directory->mode < 0)
     return 0;
-  const gboolean is_owner = st.st_uid == geteuid();
-  const mode_t mode =
-      directory->entry->action.mode | (is_owner ? added : 0) | (st.st_mode & S_ISGID);
   g_autofree char *path = qfs_descriptor_path(fd);
-  if (mode != (st.st_mode & ALLPERMS) && chmod(path, mode) != 0)
-    return errno;
-  *out_has_changed |= mode != (st.st_mode & ALLPERMS);
-  return 0;
+  mode_t mode =
+      (mode_t)directory->mode | (st.st_uid == geteuid() ? added : 0) | (st.st_mode & S_ISGID);
+  if (((mode ^ st.st_mode) & S_IRWXG) != 0 &&
+      ((mode ^ listed_mode(path, st.st_mode)) & S_IRWXG) == 0)
+    mode = (mode & ~(mode_t)S_IRWXG) | (st.st_mode & S_IRWXG);
+  return mode == (st.st_mode & ALLPERMS)
+             ? 0
+             : note_outcome(chmod(path, mode) == 0 ? 0 : errno, out_has_changed);
 }
 
 /* Returns 0 or an errno value. */
 static int create(const CliTree *tree, const Directory *directory) {
   CliPath *top = tree->top;
+  const mode_t mode = directory->mode >= 0 ? (mode_t)directory->mode | S_IRWXU : 0777;
   if (*directory->key == '\0') {
     const int error = top->error == ENOENT ? cli_rpc_make_parents(top) : ENOENT;
     return error != 0                                                   ? error
-           : mkdirat(top->dir, top->rest, 0777) == 0 || errno == EEXIST ? 0
+           : mkdirat(top->dir, top->rest, mode) == 0 || errno == EEXIST ? 0
                                                                         : errno;
   }
   g_auto(CliFd) parent = open_directory(tree, directory_above(tree, directory->key)->key, O_PATH);
-  const mode_t mode = has_mode(directory) ? directory->entry->action.mode | S_IRWXU : 0777;
   return parent >= 0 && (mkdirat(parent, name_of(directory->key), mode) == 0 || errno == EEXIST)
              ? 0
              : errno;
@@ -230,11 +249,10 @@ int cli_tree_create(CliTree *tree, gboolean sets_old_modes, gboolean *out_has_ch
     Directory *directory = tree->directories->pdata[i];
     const gboolean is_missing = directory->ino == 0;
     if (!is_missing && !sets_old_modes)
-      directory->entry = NULL;
-    if (!directory->is_needed || (!is_missing && !has_mode(directory)))
+      directory->mode = -1;
+    if (!directory->is_needed || (!is_missing && directory->mode < 0))
       continue;
-    int error = is_missing ? create(tree, directory) : 0;
-    *out_has_changed |= is_missing && (error == 0 || error == ETIMEDOUT);
+    int error = is_missing ? note_outcome(create(tree, directory), out_has_changed) : 0;
     if (error == 0)
       error = set_mode(tree, directory, S_IRWXU, out_has_changed);
     if (error != 0)
@@ -248,33 +266,35 @@ CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry) {
   return cli_rpc_anchor_above(path, directory_above(tree, entry->key)->ino);
 }
 
-int cli_tree_link(const CliTree *tree, const CliEntry *entry) {
-  const char *name = name_of(entry->key);
+/* Returns 0 or an errno value. */
+static int set_link(int dir, const char *name, const char *target) {
+  char present[PATH_MAX] = "";
+  if (readlinkat(dir, name, present, sizeof present - 1) < 0)
+    return symlinkat(target, dir, name) == 0 ? 0 : errno;
+  if (strcmp(present, target) == 0)
+    return 0;
+  g_autofree char *draft = g_strdup_printf(".quorumfs-import-%08x", g_random_int());
+  if (symlinkat(target, dir, draft) == 0 && renameat(dir, draft, dir, name) == 0)
+    return 0;
+  const int error = errno;
+  unlinkat(dir, draft, 0);
+  return error;
+}
+
+int cli_tree_link(const CliTree *tree, const CliEntry *entry, gboolean *out_has_changed) {
   g_autofree char *target =
       g_strndup(g_bytes_get_data(entry->value, NULL), g_bytes_get_size(entry->value));
   g_auto(CliFd) dir = open_directory(tree, directory_above(tree, entry->key)->key, O_PATH);
-  if (dir < 0)
-    return fail_at(tree, entry->key, errno);
-  char present[PATH_MAX] = "";
-  if (readlinkat(dir, name, present, sizeof present - 1) < 0)
-    return symlinkat(target, dir, name) == 0 ? CLI_OK : fail_at(tree, entry->key, errno);
-  if (strcmp(present, target) == 0)
-    return CLI_OK;
-  g_autofree char *draft = g_strdup_printf(".quorumfs-import-%08x", g_random_int());
-  if (symlinkat(target, dir, draft) != 0)
-    return fail_at(tree, entry->key, errno);
-  if (renameat(dir, draft, dir, name) == 0)
-    return CLI_OK;
-  const int status = fail_at(tree, entry->key, errno);
-  unlinkat(dir, draft, 0);
-  return status;
+  const int error =
+      dir < 0 ? errno : note_outcome(set_link(dir, name_of(entry->key), target), out_has_changed);
+  return error == 0 ? CLI_OK : fail_at(tree, entry->key, error);
 }
 
 int cli_tree_finish(CliTree *tree) {
   for (guint i = tree->directories->len; i-- > 0;) {
     Directory *directory = tree->directories->pdata[i];
     gboolean has_changed = FALSE;
-    const int error = has_mode(directory) && (directory->entry->action.mode & S_IRWXU) != S_IRWXU
+    const int error = directory->mode >= 0 && (directory->mode & S_IRWXU) != S_IRWXU
                           ? set_mode(tree, directory, 0, &has_changed)
                           : 0;
     if (error != 0)

@@ -13,19 +13,20 @@ typedef struct CliTree CliTree;
  * after printing an error. */
 CliPath *cli_find_top(const char *path);
 
-/* Plans the directories that `entries` name or need below `top`. Both must outlive the result. */
-CliTree *cli_tree_new(CliPath *top, const GPtrArray *entries);
+/* Plans the directories that `entries` name or need below `top`. Both must outlive the result. If `top` is
+ * created, it gets `top_mode`, unless that is negative. */
+CliTree *cli_tree_new(CliPath *top, int top_mode, const GPtrArray *entries);
 void cli_tree_free(CliTree *tree);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliTree, cli_tree_free)
 
 /* Lists every entry whose place is taken by a file of another type. Changes nothing. */
 int cli_tree_check(CliTree *tree);
 /* Creates the missing directories. Each gets its mode at once, but the owner may still fill it. The
- * existing ones get theirs only with `sets_old_modes`. Sets *out_has_changed if it changes something. */
+ * existing ones get theirs only with `sets_old_modes`. Sets *out_has_changed if it may have changed something. */
 int cli_tree_create(CliTree *tree, gboolean sets_old_modes, gboolean *out_has_changed);
 /* Returns the directory of an entry's key, whose inode number is 0 if it does not exist. */
 CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry);
 /* Creates the symbolic link of an entry, or replaces another link atomically. */
-int cli_tree_link(const CliTree *tree, const CliEntry *entry);
+int cli_tree_link(const CliTree *tree, const CliEntry *entry, gboolean *out_has_changed);
 /* Gives the directories their exact modes. */
 int cli_tree_finish(CliTree *tree);

@@ -38,11 +38,10 @@ static const CliUsage usage = {
     .runs_command = TRUE,
 };
 
-static int read_input(CliTimestamps timestamps, GPtrArray *entries) {
-  CliReading reading = {.timestamps = timestamps, .keys_max = LINES_MAX};
+static int read_input(CliReading *reading, GPtrArray *entries) {
   const int status = isatty(STDIN_FILENO)
                          ? CLI_OK
-                         : cli_read_entries(STDIN_FILENO, "standard input", &reading, entries);
+                         : cli_read_entries(STDIN_FILENO, "standard input", reading, entries);
   if (status == CLI_OK && entries->len > LINES_MAX && cli_txn_check_limits(entries))
     cli_fail(CLI_CODE_TOO_LARGE, "txn: the input may have at most %u lines", LINES_MAX);
   for (guint i = 0; i < entries->len; i++)
@@ -53,7 +52,7 @@ static int read_input(CliTimestamps timestamps, GPtrArray *entries) {
 }
 
 /* Creates the directories that the input names, and runs the rest as the transaction. */
-static int run(CliPath *top, const char *path, const GPtrArray *entries) {
+static int run(CliPath *top, const char *path, int top_mode, const GPtrArray *entries) {
   g_autoptr(GPtrArray) directories = g_ptr_array_new(), values = g_ptr_array_new();
   for (guint i = 0; i < entries->len; i++) {
     CliEntry *entry = entries->pdata[i];
@@ -63,7 +62,8 @@ static int run(CliPath *top, const char *path, const GPtrArray *entries) {
     cli_fail(CLI_CODE_USAGE, "txn: there is no step; see 'quorumfs txn --help'");
     return CLI_USAGE;
   }
-  g_autoptr(CliTree) tree = directories->len > 0 ? cli_tree_new(top, directories) : NULL;
+  g_autoptr(CliTree) tree =
+      directories->len > 0 || top_mode >= 0 ? cli_tree_new(top, top_mode, directories) : NULL;
   int status = tree != NULL ? cli_tree_check(tree) : CLI_OK;
   gboolean has_created = FALSE;
   if (status == CLI_OK && tree != NULL && !cli_run.dry_run)
@@ -99,11 +99,13 @@ int cli_txn(int argc, char **argv) {
   if (top == NULL)
     return CLI_FAILED;
   g_autoptr(GPtrArray) entries = cli_entries_new();
-  status =
-      arguments[1] != NULL ? cli_parse_steps(arguments + 1, entries) : read_input(use, entries);
+  CliReading reading = {.timestamps = use, .keys_max = LINES_MAX, .top_mode = -1};
+  status = arguments[1] != NULL ? cli_parse_steps(arguments + 1, entries)
+                                : read_input(&reading, entries);
   if (status != CLI_OK)
     return status;
   if (!cli_txn_check_limits(entries))
     return CLI_FAILED;
-  return cli_check_names(entries, top->key) ? run(top, arguments[0], entries) : CLI_USAGE;
+  return cli_check_names(entries, top->key) ? run(top, arguments[0], reading.top_mode, entries)
+                                            : CLI_USAGE;
 }

@@ -3,7 +3,7 @@
 # checks all input first, and bad input changes nothing.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-mount_store || exit 1
+mount_store "$allow_other" || exit 1
 cd "$mnt" || exit 1
 umask 022
 import() { "$QUORUMFS" import "$@"; }
@@ -85,7 +85,15 @@ lines() { "$QUORUMFS" get --json --recursive "$1" | sed -E 's/,?"timestamp":"[0-
 "$QUORUMFS" get --json --recursive source | import -q target
 is "$(lines target) $(find target -mindepth 1 -printf x)" "$(lines source) xxxxxxxxx" \
   "get, import and get give the same lines"
-rm -r source target
+chmod 700 source && "$QUORUMFS" get --json --recursive source | tail -1 | import -q private
+is "$(stat -c %a private)" 700 "the copy of a private directory is private"
+if [ -n "$allow_other" ]; then
+  setfacl -m u:1234:rwx source/empty source/brief && chmod 750 source/empty && setfacl -m m::rwx source/empty
+  lists=$(getfacl -R source)
+  "$QUORUMFS" get --json --recursive source | grep -a '"empty"\|"brief"' | import -q source
+  is "$(getfacl -R source)" "$lists" "lines that are imported in place leave the ACLs alone"
+fi
+rm -r source target private
 
 # ---- Consul and etcd ----
 
@@ -111,6 +119,9 @@ errors=$(jq -n '["a//b", "../up", "x", "x/y", "fine", "", "twice", "/twice", "nu
   map({key: ., flags: 0, value: "eA=="})' | import bad 2>&1)
 is "$? $(sed -E "s/.* the key '([^']{0,9})[^']*'.*/\1/" <<<"$errors" | paste -sd ' ')" \
   "2  ../up a//b full/ nnnnnnnnn nul twice x" "every name that cannot be a file is listed"
+is "$(import --dry-run --json app <<<'{"key":"a\u0000b","value":""}' 2>/dev/null | jq -r .key_base64)" YQBi \
+  "a dry run prints all of a key that has a NUL byte"
+has "$(import bad <<<"${etcd/L2VtcHR5/L2FwcA==}" 2>&1)" "have a lease" "skipped keys are mentioned beside bad names"
 ln -s "$work" app/planted && before=$(tree .)
 errors=$(import app 2>&1 <<<'{"key":"new","value":""} {"key":"conf","value":""} {"key":"dated/x","value":""}
 {"key":"planted/x","value":""} {"key":"current","value":""}')
@@ -139,7 +150,7 @@ fails_with 1 "Is a directory" "a directory is no input" import app "$work"
 if has_nodes "a failure half-way has the status 4"; then
   "$QUORUMFS" config -q "$mnt" size=2M 2>/dev/null
   errors=$(import full "$work/many" 2>&1)
-  is "$? $(grep -c 'No space left\|safe to repeat' <<<"$errors")" "4 2" "a failure half-way has the status 4"
+  is "$? $(grep -c 'No space left\|repeat it' <<<"$errors")" "4 2" "a failure half-way has the status 4"
 fi
 cd / || exit 1
 finish

@@ -11,6 +11,9 @@ mkdir "$work/a/read"
 passes "readers on both hosts see no old value after a new one" \
   python3 "$top/tests/mount/concurrency/transfers.py" readers "$QUORUMFS" 40 "$work"/{a,b}/read
 
+passes "transactions end among renames of their keys on both hosts" \
+  python3 "$top/tests/mount/concurrency/transfers.py" rivals "$QUORUMFS" 100 "$work"/{a,a,b}/read
+
 start_transfers "$work"/{a,b,a,b}/bank
 await_transfers 10 && kill_member "$(etcd_leader)" && await_transfers 10
 is $? 0 "transfers go on after the leader's death"
@@ -23,4 +26,6 @@ before=$(revision)
 passes "1,280 keys are imported" "$QUORUMFS" import "$work/a/many" <(jq -n 'range(1280) | {key: "\(.)", value: "v"}')
 passes "that takes at most one commit for 32 keys" test $(($(revision) - before)) -le 40
 is "$(cat "$work"/b/many/* | wc -c)" 1280 "the other host has them"
+fails_with 1 "the value of 'large' exceeds 8 MiB" "a value that needs an object store is refused beforehand" \
+  "$QUORUMFS" import "$work/a/many" <(jq -n '{key: "large", value: ("x" * 8388609)}')
 finish
