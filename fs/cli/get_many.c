@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define HELD_BYTES (32u << 20)
+#define HELD_BYTES (24u << 20)
 #define READ_BYTES (1u << 20)
 /* The number of bytes at the end of the output that wait until more follows: a line's "}\n". */
 #define LINE_END_BYTES 2
@@ -301,8 +301,8 @@ int cli_get_many(char **paths, gboolean is_recursive, const char *when) {
   g_autoptr(GPtrArray) given = g_ptr_array_new();
   g_autoptr(GByteArray) request = g_byte_array_new();
   g_autoptr(GArray) notices = g_array_new(FALSE, FALSE, sizeof(Notice));
-  /* The buffer never moves, and its pages take memory only once they are used. */
-  g_autoptr(GString) out = g_string_sized_new(HELD_BYTES + 8 * READ_BYTES),
+  /* The buffer never moves. GString rounds its size up to a power of two, here 32 MiB. */
+  g_autoptr(GString) out = g_string_sized_new(HELD_BYTES + 7 * READ_BYTES),
                      key = g_string_new(NULL);
   g_array_set_clear_func(notices, notice_clear);
   Dump dump = {.given = given,

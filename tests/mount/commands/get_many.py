@@ -14,7 +14,7 @@ import threading
 PROGRAM, MOUNT = sys.argv[1:3]
 NOBODY = 65534
 MIB = 1 << 20
-HELD_MIB = 32  # The command holds back this much output.
+HELD_MIB = 24  # The command holds back this much output.
 
 
 def check(got, expected, name):
