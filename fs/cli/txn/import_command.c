@@ -215,8 +215,8 @@ static int print_result(const Import *import) {
   g_autoptr(json_t) result = cli_json_result();
   qfs_json_set_number(result, "keys", (gint64)keys);
   qfs_json_set_number(result, "directories", (gint64)import->directories);
-  qfs_json_set_number(result, "expired", (gint64)import->expired);
-  qfs_json_set_number(result, "leased", (gint64)import->reading.leased);
+  qfs_json_set_number(result, "expired_keys", (gint64)import->expired);
+  qfs_json_set_number(result, "leased_keys", (gint64)import->reading.leased);
   qfs_json_set_number(result, "superseded", (gint64)import->superseded);
   g_autoptr(GString) skipped = g_string_new(NULL);
   append_count(skipped, import->expired, "that had expired");

@@ -243,7 +243,7 @@ static int print_applied(const Attempt *attempt) {
     json_array_append_new(keys, element);
   }
   qfs_json_set_text(result, "outcome", "applied");
-  json_object_set_new(result, "keys", keys);
+  json_object_set_new(result, "entries", keys);
   const int status = cli_confirm(result, "%sapplied\n", cli_run.dry_run ? "would be " : "");
   return status == CLI_OK || cli_run.dry_run ? status : CLI_UNKNOWN;
 }

@@ -12,14 +12,14 @@ import sys
 
 PROGRAM, MOUNT, WORK, ETCD_OPTIONS = sys.argv[1:]
 NAMES_OF_TYPE = {
-    "string": """action at change code command created deleted endpoint engine error from health key message
+    "string": """action at change code command created deleted endpoint engine error from health key message mode
         mount_command mountpoint name new_key old_path outcome partition path path_uri source state store summary text
         timestamp to token undo unit value value_base64 version""",
     "time": "data_loss_since expires time",
-    "integer": """acknowledged automatic_snapshots bytes copied corrupt_rows db_bytes deletes deletions disk_bytes
-        disk_free_bytes failed gets keys lost lost_files lost_rows named_snapshots number pid purged_tombstones puts
-        quota_bytes reclaimed_chunks refused renames repaired_rows replicas restored size size_max_bytes superseded
-        timed_out trash_bytes unchanged value_bytes write_quorum""",
+    "integer": """acknowledged automatic_snapshots bytes copied corrupt_rows db_bytes deletes deletions directories
+        disk_bytes disk_free_bytes expired_keys failed gets keys leased_keys lost lost_files lost_rows named_snapshots
+        number pid purged_tombstones puts quota_bytes reclaimed_chunks refused renames repaired_rows replicas restored
+        size size_max_bytes superseded timed_out trash_bytes unchanged value_bytes write_quorum""",
     "boolean": "damaged directory dry_run exists expired in_sync is_undo quorum readable replaced this",
     "strings": "added changed expiring kept names remedies removed sidecars skipped",
     "objects": "changes choices entries hosts members node nodes renamed snapshots versions",
@@ -84,6 +84,15 @@ def keys():
     check("delete key", "outcome timestamp")
     shell(r"printf '\0' >binary")
     check("get binary", "value_base64")
+
+
+def many_keys():
+    check("txn . put many/a x put many/b y", "outcome", each("entries", "key timestamp"))
+    check("txn . check many/a 1 delete many/b", "code key timestamp")
+    shell(f'"$0" get --json --recursive many >{WORK}/lines')
+    with open(f"{WORK}/lines") as lines:
+        verify("a line of a tree", json.loads(next(lines)), "key value mode timestamp")
+    check(f"import imported {WORK}/lines", "keys directories expired_keys leased_keys superseded")
 
 
 def watch():
@@ -161,5 +170,5 @@ def etcd_engine():
 
 
 os.chdir(MOUNT)
-for part in keys, watch, trash, whole_store, etcd_engine if ETCD_OPTIONS else embedded_engine:
+for part in keys, many_keys, watch, trash, whole_store, etcd_engine if ETCD_OPTIONS else embedded_engine:
     part()

@@ -33,7 +33,7 @@ passes "a deleted key goes to the trash" "$QUORUMFS" undelete gone
 exec 3<bank/a
 result=$(txn --json bank put a 990 check a "$t" check b "$t" put b 1010 check absent 0 check no/such/key 0)
 new=$(stamp bank/a)
-is "$(jq -r '[.outcome, (.keys[] | .key + "=" + .timestamp)] | join(" ")' <<<"$result")" \
+is "$(jq -r '[.outcome, (.entries[] | .key + "=" + .timestamp)] | join(" ")' <<<"$result")" \
   "applied a=$new b=$new absent=0 no/such/key=0" "--json has the timestamp of each key"
 is "$(cat <&3) $(cat bank/a) $(ls bank | paste -sd " ")" "1000 990 a b" \
   "an open file keeps its value, and checks create nothing"
