@@ -22,8 +22,14 @@ stop() {
   wait "$watcher"
 }
 
-try mount put get
-is "$(cat "$work/said")" blue "get prints the value that put has stored"
+try mount put
+quorumfs txn -q ~/kv put current/cert c put current/key k put app/port 80 put bank/a 1000 put bank/b 1000
+try get
+played=$((played + 1)) # get has two examples.
+is "$(head -c 4 "$work/said")" blue "get prints the value that put has stored"
+is "$(tail -c +5 "$work/said" | jq -j .value)" ck80 "get prints several keys and a tree"
+try txn import
+is "$(cat ~/kv/bank/{a,b} ~/kv/new/port)" 990101080 "txn and import store their keys"
 try delete status config top
 
 mkdir ~/kv/notes ~/kv/nginx
