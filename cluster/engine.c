@@ -17,7 +17,7 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
   g_strfreev(status->lost_names);
   g_clear_pointer(&status->snapshots, g_array_unref);
   g_free(status->store_dir);
-  g_free(status->store_fault);
+  g_clear_error(&status->store_fault);
   g_free(status->tombstone_gc_waits_for);
   g_free(status->waits_for);
   g_free(status->resize_waits_for);

@@ -5,6 +5,7 @@
  * file, and a checking thread reads it before and after it examines the file.
  */
 #include "storage/os/file_watch.h"
+#include "storage/os/replica_error.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,9 +13,6 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
-
-#define CANNOT_EXAMINE "cannot examine the database file"
-#define LOG_DELETED "another program deleted the write-ahead log"
 
 typedef struct {
   guint64 device, inode;
@@ -115,22 +113,34 @@ void qfs_file_watch_end(QfsFileWatch *watch) {
   __atomic_add_fetch(&watch->turn, 1, __ATOMIC_SEQ_CST);
 }
 
-/* Compares the file state `found` with the last known state. Returns a description of the change
- * if another program made one, and otherwise NULL. The caller must have read the counter `turn`
- * before it obtained `found`. */
-static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) {
+/* Reports what another program has done to the files. That damages the replica, unless the database
+ * was only moved, or its disk has failed and was unmounted, which leaves no usable descriptor. */
+static gboolean fail(const QfsFileWatch *watch, QfsCause cause, const char *message,
+                     GError **error) {
+  struct stat st;
+  const gboolean may_be_intact =
+      (watch->fd >= 0 && fstat(watch->fd, &st) != 0) || qfs_file_watch_is_moved(watch, NULL);
+  return qfs_replica_fail(error, may_be_intact ? QFS_REPLICA_ERROR_IO : QFS_REPLICA_ERROR_CORRUPT,
+                          cause, "%s", message);
+}
+
+/* Compares the file state `found` with the last known state, and fails if another program made a
+ * change. The caller must have read the counter `turn` before it obtained `found`. */
+static gboolean compare(QfsFileWatch *watch, guint turn, const Stamp *found, GError **error) {
   pthread_mutex_lock(&watch->lock);
   const Stamp known = watch->stamp;
   pthread_mutex_unlock(&watch->lock);
   if (found->device != known.device || found->inode != known.inode)
-    return "the database file was replaced by another file";
+    return fail(watch, QFS_CAUSE(REPLACED), "the database file was replaced by another file",
+                error);
   if (known.size < 0)
-    return CANNOT_EXAMINE " after a change";
+    return qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, QFS_CAUSE(OTHER),
+                            "cannot examine the database file after a change");
   const gboolean moving = turn % 2 != 0 || turn != __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   if (!moving && (found->size != known.size || found->changed_s != known.changed_s ||
                   found->changed_ns != known.changed_ns))
-    return "another program modified the database file";
-  return NULL;
+    return fail(watch, QFS_CAUSE(MODIFIED), "another program modified the database file", error);
+  return TRUE;
 }
 
 gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch) {
@@ -153,27 +163,33 @@ gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes
   return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_size < bytes;
 }
 
-static gboolean is_log_deleted(const QfsFileWatch *watch) {
+/* A deleted WAL is no damage: it is still open, so closing the replica saves its content. */
+static gboolean check_log(const QfsFileWatch *watch, GError **error) {
   struct stat st;
-  return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_nlink == 0;
+  return watch->log_fd < 0 || fstat(watch->log_fd, &st) != 0 || st.st_nlink != 0 ||
+         qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, QFS_CAUSE(MODIFIED),
+                          "another program deleted the write-ahead log");
 }
 
-const char *qfs_file_watch_check(QfsFileWatch *watch) {
-  if (!watch->is_there)
-    return NULL;
-  if (qfs_file_watch_is_index_truncated(watch))
-    return QFS_FILE_WATCH_INDEX_TRUNCATED;
+static gboolean check_index(QfsFileWatch *watch, GError **error) {
+  return !qfs_file_watch_is_index_truncated(watch) ||
+         fail(watch, QFS_CAUSE(MODIFIED), QFS_FILE_WATCH_INDEX_TRUNCATED, error);
+}
+
+gboolean qfs_file_watch_check(QfsFileWatch *watch, GError **error) {
+  if (watch == NULL || !watch->is_there)
+    return TRUE;
+  if (!check_index(watch, error))
+    return FALSE;
   __atomic_store_n(&watch->path_us, coarse_us(), __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   Stamp now;
-  if (take_stamp(watch->path, &now)) {
-    const char *problem = compare(watch, turn, &now);
-    return problem == NULL && is_log_deleted(watch) ? LOG_DELETED : problem;
-  }
+  if (take_stamp(watch->path, &now))
+    return compare(watch, turn, &now, error) && check_log(watch, error);
   if (errno == ENOENT)
-    return "the database file was deleted";
-  g_autofree char *problem = g_strconcat(CANNOT_EXAMINE ": ", g_strerror(errno), NULL);
-  return g_intern_string(problem);
+    return fail(watch, QFS_CAUSE(DELETED), "the database file was deleted", error);
+  return qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                          "cannot examine the database file: %s", g_strerror(errno));
 }
 
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path) {
@@ -193,42 +209,32 @@ gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file)
   return TRUE;
 }
 
-gboolean qfs_file_watch_is_damage(const QfsFileWatch *watch, const char *problem) {
-  struct stat st;
-  /* A disk that has failed and was unmounted leaves neither a path nor a usable descriptor. */
-  if (g_str_has_prefix(problem, CANNOT_EXAMINE) || (watch->fd >= 0 && fstat(watch->fd, &st) != 0))
-    return FALSE;
-  /* A deleted WAL is still open, so closing the replica saves its content in the database. */
-  return !g_str_equal(problem, LOG_DELETED) && !qfs_file_watch_is_moved(watch, NULL);
-}
-
-static const char *quick_check(QfsFileWatch *watch, gboolean at_index) {
+static gboolean quick_check(QfsFileWatch *watch, gboolean at_index, GError **error) {
   if (!watch->is_there)
-    return NULL;
+    return TRUE;
   const gint64 since_us = coarse_us() - __atomic_load_n(&watch->path_us, __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   struct stat st;
   if (watch->fd < 0 || since_us >= QFS_FILE_WATCH_PATH_US || fstat(watch->fd, &st) != 0 ||
       st.st_nlink == 0)
-    return qfs_file_watch_check(watch);
-  if (at_index && qfs_file_watch_is_index_truncated(watch))
-    return QFS_FILE_WATCH_INDEX_TRUNCATED;
+    return qfs_file_watch_check(watch, error);
   const Stamp now = stamp_of(&st);
-  return compare(watch, turn, &now);
+  return (!at_index || check_index(watch, error)) && compare(watch, turn, &now, error);
 }
 
-const char *qfs_file_watch_quick_check(QfsFileWatch *watch) {
-  return quick_check(watch, TRUE);
+gboolean qfs_file_watch_quick_check(QfsFileWatch *watch, GError **error) {
+  return watch == NULL || quick_check(watch, TRUE, error);
 }
 
 void qfs_file_watch_note_read(QfsFileWatch *watch) {
   watch->has_read = TRUE;
 }
 
-const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch) {
-  const char *problem = quick_check(watch, watch->has_read);
-  watch->has_read = problem != NULL;
-  return problem;
+gboolean qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch, GError **error) {
+  if (watch == NULL)
+    return TRUE;
+  watch->has_read = !quick_check(watch, watch->has_read, error);
+  return !watch->has_read;
 }
 
 void qfs_file_watch_note_failure(QfsFileWatch *watch) {

@@ -14,7 +14,9 @@
  * qfs_file_watch_note_read and qfs_file_watch_quick_check_as_writer. Any thread may call the other
  * functions.
  * Ownership: a watch is reference-counted.
- * Errors: a detected problem is returned as a static, human-readable string.
+ * Errors: a check fails with QFS_REPLICA_ERROR_CORRUPT if the change has damaged the replica. A file
+ * that was moved, or that cannot be examined, may well be intact, and gives QFS_REPLICA_ERROR_IO. A
+ * NULL watch passes every check.
  */
 #pragma once
 
@@ -43,17 +45,17 @@ gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch);
 gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes);
 
 /* Checks whether another program has changed the database file or the WAL index, using two
- * system calls. Returns a description of the change or of a failed call, or NULL if there was none. */
-const char *qfs_file_watch_check(QfsFileWatch *watch);
+ * system calls. */
+gboolean qfs_file_watch_check(QfsFileWatch *watch, GError **error);
 /* qfs_file_watch_quick_check is a cheaper form of qfs_file_watch_check for a caller that has read
  * through an already open connection. It resolves the path at most once in this many
  * microseconds. Modification, deletion and replacement are still detected at once. Only a rename
  * is detected later, and in that case the caller has read the right file anyway. */
 #define QFS_FILE_WATCH_PATH_US (10 * 1000)
-const char *qfs_file_watch_quick_check(QfsFileWatch *watch);
+gboolean qfs_file_watch_quick_check(QfsFileWatch *watch, GError **error);
 /* Works like qfs_file_watch_quick_check, but checks the WAL index only if the writer has
  * accessed SQLite since the last call. Most transactions touch only the redo log. */
-const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch);
+gboolean qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch, GError **error);
 /* Notes that the writer has accessed SQLite, so that its next check of the files includes the
  * WAL index. */
 void qfs_file_watch_note_read(QfsFileWatch *watch);
@@ -71,8 +73,5 @@ typedef struct {
  * Such a file was moved and is not corrupt. Only in that case is *out_file (may be NULL) set to
  * its identity. `watch` may be NULL. */
 gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file);
-/* Returns TRUE if `problem`, which a check has returned, means that the replica is damaged. A file
- * that was moved, or that cannot be examined, may well be intact. */
-gboolean qfs_file_watch_is_damage(const QfsFileWatch *watch, const char *problem);
 /* Returns TRUE if `path` currently leads to `file`. */
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path);

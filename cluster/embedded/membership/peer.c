@@ -125,7 +125,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   if (reply == NULL)
     return;
   if (reply->status != QFS_OK || reply->hello.meta == NULL) {
-    qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
+    qfs_peer_storage_failed(c, peer, reply->cause, reply->reason, reply->corrupt);
     return;
   }
   peer->awaited = 0;
@@ -160,7 +160,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   peer->stats = reply->stats;
   if (peer->meta.has_view && c->config.store[0] != '\0' &&
       strcmp(peer->meta.view.store, c->config.store) != 0) {
-    qfs_peer_fail(c, peer, "its replica belongs to another store");
+    qfs_peer_fail(c, peer, QFS_CAUSE(OTHER_STORE), "its replica belongs to another store");
     return;
   }
   c->view_state->epoch_seen = MAX(c->view_state->epoch_seen, peer->meta.promised_epoch);
@@ -231,12 +231,13 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state, const c
   QFS_ANNOUNCE(node_lost, c, peer);
 }
 
-void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason) {
+void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, QfsCause cause, const char *reason) {
   if (peer->state == PEER_CLOSED && peer->reason != NULL)
     return;
   char *copy = g_strdup(reason);
   g_free(peer->reason);
   peer->reason = copy;
+  peer->cause = cause;
   qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s: %s", peer->index,
           peer->awaited != 0 ? "is waiting" : "failed", peer->reason);
   gint64 pause = MIN((gint64)RETRY_FIRST_US << MIN(peer->retries, 5), RETRY_MAX_US);
@@ -254,11 +255,11 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason) {
 
 /* A node that is being salvaged is treated like one with a slow disk. The store continues without
  * it if it can, requests wait for it otherwise, and it catches up afterwards. */
-void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
+void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, QfsCause cause, const char *reason,
                              gboolean is_corrupt) {
   reason = reason != NULL ? reason : "storage failure";
   if (!is_corrupt) {
-    qfs_peer_fail(c, peer, reason);
+    qfs_peer_fail(c, peer, cause, reason);
     return;
   }
   if (peer->state == PEER_CLOSED || peer->state == PEER_SUSPECT)
@@ -271,6 +272,7 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   peer->salvage = SALVAGE_WANTED;
   g_free(peer->salvage_reason);
   peer->salvage_reason = g_strdup(reason);
+  peer->salvage_cause = cause;
   peer->is_slow = TRUE;
   peer->alive_us = qfs_now_us(c);
   qfs_peer_lost(c, peer, PEER_SUSPECT, peer->salvage_reason);
@@ -317,7 +319,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
     if (reply->bad != NULL)
       QFS_ANNOUNCE(bad_row, c, peer, reply->bad, reply->reason);
     else
-      qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
+      qfs_peer_storage_failed(c, peer, reply->cause, reply->reason, reply->corrupt);
     return FALSE;
   }
 }
@@ -325,7 +327,8 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
 gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   if (reply == NULL || reply->status != QFS_NO_SPACE)
     return reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  qfs_peer_fail(c, peer, reply->reason ? reply->reason : "disk full");
+  qfs_peer_fail(c, peer, reply->reason ? reply->cause : QFS_CAUSE(FULL),
+                reply->reason ? reply->reason : "disk full");
   return FALSE;
 }
 
@@ -355,7 +358,7 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
   if (full == 0 || c->stays_full != 0)
     return;
   QFS_FOR_EACH_NODE (node, full)
-    qfs_peer_fail(c, &c->peer[node],
+    qfs_peer_fail(c, &c->peer[node], QFS_CAUSE(FULL),
                   "disk full: the node cannot even record which writes it has stored");
 }
 
@@ -370,13 +373,13 @@ QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer) {
   return awaited;
 }
 
-void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNodeSet awaited) {
+void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const GError *failure, QfsNodeSet awaited) {
   gboolean expected = peer->stopping;
   peer->awaited = expected ? 0 : awaited;
   peer->stopping = FALSE;
   peer->process = 0;
-  if (reason != NULL && !expected)
-    qfs_peer_fail(c, peer, reason);
+  if (failure != NULL && !expected)
+    qfs_peer_fail(c, peer, qfs_cause_of(failure), failure->message);
   if (peer->state != PEER_CLOSED)
     qfs_peer_lost(c, peer, PEER_CLOSED, "it has stopped");
   if (peer->goal == GOAL_UP && peer->reason == NULL)

@@ -46,7 +46,7 @@ struct QfsNode {
   gboolean low_on_space;
   gboolean corrupt; /* TRUE if the node failed because its stored data is corrupt. */
   /* Reason why the node has failed and refuses all requests, or NULL while it is usable. */
-  char *failure;
+  GError *failure;
   /* Ring buffer of the IDs (cookies) of requests refused for lack of space. A delayed duplicate
    * of such a request must be refused too. */
   guint64 refused[REFUSED_MAX];

@@ -43,6 +43,12 @@ void qfs_read_fail(QfsRead *read, QfsStatus status, const char *reason) {
   read->reason = g_strdup(reason);
 }
 
+void qfs_read_fail_with(QfsRead *read, const GError *error) {
+  qfs_read_fail(read, QFS_IO, error != NULL ? error->message : "unknown storage failure");
+  read->cause = qfs_cause_of(error);
+  read->corrupt = g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+}
+
 gboolean qfs_read_has_holes(const QfsRead *read) {
   for (guint i = 0; i < read->count; i++)
     if (read->chunks[i] == NULL)
@@ -211,6 +217,7 @@ gboolean qfs_read_run(QfsRead *read, QfsReplica *replica) {
   g_autoptr(GError) error = NULL;
   gboolean ok = FALSE;
   read->status = QFS_OK;
+  read->corrupt = FALSE;
   switch (read->kind) {
   case QFS_READ_RECORD:
     ok = read_record(read, replica, &error);
@@ -237,10 +244,9 @@ gboolean qfs_read_run(QfsRead *read, QfsReplica *replica) {
     ok = find_gap(read, replica, &error);
     break;
   }
-  read->corrupt = g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   if (ok)
     return TRUE;
-  qfs_read_fail(read, QFS_IO, error != NULL ? error->message : "unknown storage failure");
+  qfs_read_fail_with(read, error);
   if (g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW))
     read->bad = qfs_bad_row_copy(replica->ops->bad_row(replica));
   return read->bad != NULL;

@@ -89,6 +89,7 @@ typedef struct {
    * not replied in time or may no longer serve the read. */
   QfsStatus status;
   char *reason;
+  QfsCause cause;    /* With QFS_IO. */
   gboolean is_late;  /* With QFS_NO_QUORUM, TRUE if only an optional reply is missing. */
   gboolean corrupt;  /* With QFS_IO, TRUE if the node's stored data is corrupt. */
   QfsBadRow *bad;    /* With QFS_IO, the corrupt row if only one row is affected. Otherwise NULL. */
@@ -121,6 +122,8 @@ gboolean qfs_read_has_holes(const QfsRead *read);
 gboolean qfs_read_run(QfsRead *read, QfsReplica *replica);
 /* Replaces the result of `read` with `status` and a copy of `reason`, which may be NULL. */
 void qfs_read_fail(QfsRead *read, QfsStatus status, const char *reason);
+/* Replaces the result of `read` with QFS_IO and the details of `error`, which may be NULL. */
+void qfs_read_fail_with(QfsRead *read, const GError *error);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRead, qfs_read_free)
 
 typedef struct QfsEnv QfsEnv;

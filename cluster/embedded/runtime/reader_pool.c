@@ -103,23 +103,18 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   g_autoptr(GError) error = NULL;
   if (is_new)
     reader = qfs_sqlite_replica_open_reader(pool->dir, &error);
-  if (reader == NULL) {
-    qfs_read_fail(read, QFS_IO, error != NULL ? error->message : "cannot open a read connection");
-    read->corrupt = g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
-  } else {
+  if (reader == NULL)
+    qfs_read_fail_with(read, error);
+  else
     usable = qfs_read_run(read, reader);
-  }
   /* After the writer has had an I/O error, as in a failed checkpoint, a bad page does not prove
    * corruption (file_watch.h). The coordinator may not know of that error yet, so do not report
    * corruption to it. */
   read->corrupt &= !qfs_file_watch_has_failed(pool->watch);
   /* Check the file after the read. If it is unchanged now, the data that was read is valid. */
-  const char *file_problem = pool->watch == NULL ? NULL
-                             : is_new            ? qfs_file_watch_check(pool->watch)
-                                                 : qfs_file_watch_quick_check(pool->watch);
-  if (file_problem != NULL) {
-    qfs_read_fail(read, QFS_IO, file_problem);
-    read->corrupt = qfs_file_watch_is_damage(pool->watch, file_problem);
+  g_autoptr(GError) change = NULL;
+  if (!(is_new ? qfs_file_watch_check : qfs_file_watch_quick_check)(pool->watch, &change)) {
+    qfs_read_fail_with(read, change);
     usable = FALSE;
   }
   return_reader(pool, reader, usable);
@@ -134,12 +129,13 @@ QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gp
   if (reader == NULL)
     reader = qfs_sqlite_replica_open_reader(pool->dir, &error);
   gboolean ok = reader != NULL && inspect(reader, user_data, &error);
-  const char *file_problem = pool->watch != NULL ? qfs_file_watch_check(pool->watch) : NULL;
+  g_autoptr(GError) change = NULL;
+  qfs_file_watch_check(pool->watch, &change);
   gboolean usable = ok || g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
-  if (!ok || file_problem != NULL)
-    *out_reason = g_strdup(file_problem != NULL ? file_problem
-                           : error != NULL      ? error->message
-                                                : "cannot read the replica");
-  return_reader(pool, reader, usable && file_problem == NULL);
-  return ok && file_problem == NULL ? QFS_OK : QFS_IO;
+  if (!ok || change != NULL)
+    *out_reason = g_strdup(change != NULL  ? change->message
+                           : error != NULL ? error->message
+                                           : "cannot read the replica");
+  return_reader(pool, reader, usable && change == NULL);
+  return ok && change == NULL ? QFS_OK : QFS_IO;
 }

@@ -69,8 +69,8 @@ const char *qfs_store_node_dir(const QfsStore *store, guint node);
  * directories. Any thread may call this. */
 char *qfs_store_describe(QfsStore *store);
 /* If store.conf or the lock file has disappeared and cannot be recreated, returns a newly
- * allocated message with the reason. Otherwise returns NULL. Any thread may call this. */
-char *qfs_store_fault(const QfsStore *store);
+ * allocated error. Otherwise returns NULL. Any thread may call this. */
+GError *qfs_store_fault(const QfsStore *store);
 
 /* Durably marks the store as ready in store.conf, with the current node directories and the
  * requested numbers of nodes and replicas. If qfs_store_open copied replicas to new directories,

@@ -361,11 +361,16 @@ static gboolean has_same_conf(const char *dir, const char *text) {
   return g_strcmp0(here, text) == 0;
 }
 
-gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error) {
+gboolean qfs_store_conf_write_file(const char *dir, const QfsStoreConf *conf, GError **error) {
   g_autofree char *path = conf_path(dir), *text = qfs_store_conf_to_text(dir, conf);
+  return write_file(path, text, error);
+}
+
+gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error) {
   g_autoptr(GError) failure = NULL;
-  if (write_file(path, text, &failure))
+  if (qfs_store_conf_write_file(dir, conf, &failure))
     return TRUE;
+  g_autofree char *text = qfs_store_conf_to_text(dir, conf);
   const gboolean is_full = g_error_matches(failure, G_FILE_ERROR, G_FILE_ERROR_NOSPC);
   if (is_full && has_same_conf(dir, text))
     return TRUE;

@@ -87,6 +87,8 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
  * the call succeeds without writing, because the store must still start after a reboot has changed
  * its device number. */
 gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error);
+/* Does the same, but fails with the G_FILE_ERROR of the write, even if the file is up to date. */
+gboolean qfs_store_conf_write_file(const char *dir, const QfsStoreConf *conf, GError **error);
 
 /* Returns the node directories that a damaged store.conf in `dir` appears to name, as a newly
  * allocated array that ends with NULL. They are only places to look for an intact copy. */

@@ -5,6 +5,7 @@
 #include "cluster/embedded/runtime/thread_exit.h"
 #include "storage/os/lock_file.h"
 #include "storage/os/plain_file.h"
+#include "storage/os/replica_error.h"
 
 #include <errno.h>
 #include <sys/stat.h>
@@ -21,7 +22,7 @@ struct QfsStoreGuard {
   GCond wake;
   gboolean quit; /* Guarded by `lock`. */
   char *conf;    /* Text of store.conf. Guarded by `lock`. */
-  char *fault;   /* Reason why the missing files cannot be recreated, or NULL. Guarded by `lock`. */
+  GError *fault; /* Reason why the missing files cannot be recreated, or NULL. Guarded by `lock`. */
   /* Descriptor of the lock file that replaced a lost one, or -1. Guarded by `lock`. */
   int own_lock;
   /* Device and inode of the lock file that the store holds. Only the thread that checks the
@@ -40,19 +41,21 @@ static gboolean has_lock(const QfsStoreGuard *self, const char *path) {
   return stat(path, &st) == 0 && st.st_dev == self->device && st.st_ino == self->inode;
 }
 
-/* Creates and locks a new lock file. Returns NULL on success, or a newly allocated error
- * message. */
-static char *take_lock(QfsStoreGuard *self, const char *path) {
+/* Creates and locks a new lock file. */
+static gboolean take_lock(QfsStoreGuard *self, const char *path, GError **error) {
   QfsLockFile file;
   struct stat st;
   if (!qfs_lock_file_take(&file, path, never_take_over_lock, NULL))
     return errno == EWOULDBLOCK
-               ? g_strdup("another process has created a store in the same directory")
-               : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
+               ? qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, QFS_CAUSE(IN_USE),
+                                  "another process has created a store in the same directory")
+               : qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                                  "cannot lock %s: %s", path, g_strerror(errno));
   if (!qfs_lock_file_sign(&file) || fstat(file.fd, &st) != 0) {
     const int code = errno;
     close(file.fd);
-    return g_strdup_printf("cannot write %s: %s", path, g_strerror(code));
+    return qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(code),
+                            "cannot write %s: %s", path, g_strerror(code));
   }
   self->device = st.st_dev;
   self->inode = st.st_ino;
@@ -62,7 +65,7 @@ static char *take_lock(QfsStoreGuard *self, const char *path) {
   g_mutex_unlock(&self->lock);
   if (previous >= 0)
     close(previous);
-  return NULL;
+  return TRUE;
 }
 
 static gboolean write_conf(QfsStoreGuard *self, GError **error) {
@@ -71,40 +74,38 @@ static gboolean write_conf(QfsStoreGuard *self, GError **error) {
   g_autofree char *text = g_strdup(self->conf);
   g_mutex_unlock(&self->lock);
   const gboolean ok = qfs_store_conf_from_text(self->dir, text, &conf, error) &&
-                      qfs_store_conf_write(self->dir, &conf, error);
+                      qfs_store_conf_write_file(self->dir, &conf, error);
   qfs_store_conf_clear(&conf);
   return ok;
 }
 
 /* Recreates the lock file and store.conf if they are missing. Returns NULL if both exist
- * afterwards, or a newly allocated error message. */
-static char *restore_files(QfsStoreGuard *self) {
+ * afterwards, or a newly allocated error. */
+static GError *restore_files(QfsStoreGuard *self) {
   g_autofree char *conf = g_build_filename(self->dir, "store.conf", NULL),
                   *lock = g_build_filename(self->dir, "lock", NULL);
   const gboolean is_locked = has_lock(self, lock);
   struct stat st;
   if (is_locked && lstat(conf, &st) == 0)
     return NULL;
-  char *fault = qfs_directory_problem(self->dir);
-  if (fault == NULL && !is_locked)
-    fault = take_lock(self, lock);
-  g_autoptr(GError) error = NULL;
-  if (fault == NULL && !write_conf(self, &error))
-    fault = g_strdup(error->message);
-  if (fault == NULL)
+  GError *fault = NULL;
+  if (qfs_directory_check(self->dir, &fault) && (is_locked || take_lock(self, lock, &fault)) &&
+      write_conf(self, &fault))
     g_message("store %s: recreated the missing store.conf or lock file", self->dir);
   return fault;
 }
 
-static void set_fault(QfsStoreGuard *self, char *fault) {
+static void set_fault(QfsStoreGuard *self, GError *fault) {
   g_mutex_lock(&self->lock);
-  const gboolean is_new = fault != NULL && g_strcmp0(fault, self->fault) != 0;
-  g_free(self->fault);
+  const gboolean is_new =
+      fault != NULL &&
+      (self->fault == NULL || qfs_cause_of(fault).kind != qfs_cause_of(self->fault).kind);
+  g_clear_error(&self->fault);
   self->fault = fault;
   g_mutex_unlock(&self->lock);
   if (is_new)
     g_warning("the files in the store's directory are unavailable and cannot be recreated: %s",
-              fault);
+              fault->message);
 }
 
 static gboolean sleep_until_due(QfsStoreGuard *self) {
@@ -149,9 +150,9 @@ void qfs_store_guard_set_conf(QfsStoreGuard *self, const QfsStoreConf *conf) {
   g_mutex_unlock(&self->lock);
 }
 
-char *qfs_store_guard_fault(QfsStoreGuard *self) {
+GError *qfs_store_guard_fault(QfsStoreGuard *self) {
   g_mutex_lock(&self->lock);
-  char *fault = g_strdup(self->fault);
+  GError *fault = self->fault != NULL ? g_error_copy(self->fault) : NULL;
   g_mutex_unlock(&self->lock);
   return fault;
 }
@@ -178,7 +179,7 @@ void qfs_store_guard_free(QfsStoreGuard *self) {
   g_mutex_clear(&self->lock);
   g_cond_clear(&self->wake);
   g_free(self->conf);
-  g_free(self->fault);
+  g_clear_error(&self->fault);
   g_free(self->dir);
   g_free(self);
 }

@@ -23,9 +23,9 @@ typedef struct QfsStoreGuard QfsStoreGuard;
 QfsStoreGuard *qfs_store_guard_new(const char *dir, int lock_fd, const QfsStoreConf *conf);
 /* Sets the contents with which a missing store.conf is recreated. */
 void qfs_store_guard_set_conf(QfsStoreGuard *guard, const QfsStoreConf *conf);
-/* Returns a newly allocated message that says why the missing files cannot be recreated, or NULL
+/* Returns a newly allocated error that says why the missing files cannot be recreated, or NULL
  * if none is missing. */
-char *qfs_store_guard_fault(QfsStoreGuard *guard);
+GError *qfs_store_guard_fault(QfsStoreGuard *guard);
 /* Stops the thread that checks the store's files, and frees `guard`. If the thread stays blocked
  * on the disk for two seconds, it is abandoned. Accepts NULL. */
 void qfs_store_guard_free(QfsStoreGuard *guard);

@@ -74,12 +74,6 @@ guint control_may_fail(const QfsEngineStatus *status);
  * and replicas and all nodes are in sync. */
 guint control_wanted_margin(const QfsEngineStatus *status);
 
-/* Returns a static, user-friendly explanation of why a node failed. `reason` is the logged
- * error, which may contain paths, keys and SQLite messages; it may also be NULL, or an earlier
- * result of this function, which is returned unchanged. `dir` is the node's directory or NULL.
- * Words inside that path, such as "full", are not taken as signs of the cause. */
-const char *control_plain_reason(const char *reason, const char *dir);
-
 /* Returns an estimate of the remaining time as newly allocated text, such as "about 3 minutes
  * left". Returns NULL if `seconds` is negative, which means that the time is unknown. */
 char *control_time_left(gint64 seconds);

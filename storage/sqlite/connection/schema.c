@@ -297,15 +297,16 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
 gboolean qfs_schema_is_supported(gint64 version, GError **error) {
   if (version >= QFS_SCHEMA_OLDEST && version <= QFS_SCHEMA_VERSION)
     return TRUE;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FORMAT,
-              "the replica has schema version %" G_GINT64_FORMAT
-              ", but this program supports only versions %d to %d; %s",
-              version, QFS_SCHEMA_OLDEST, QFS_SCHEMA_VERSION,
-              version > QFS_SCHEMA_VERSION
-                  ? "use a newer quorumfs"
-                  : "mount the store with the quorumfs version that created it, and copy its files "
-                    "to a new store");
-  return FALSE;
+  return qfs_replica_fail(
+      error, QFS_REPLICA_ERROR_FORMAT,
+      version > QFS_SCHEMA_VERSION ? QFS_CAUSE(NEWER) : QFS_CAUSE(OTHER),
+      "the replica has schema version %" G_GINT64_FORMAT
+      ", but this program supports only versions %d to %d; %s",
+      version, QFS_SCHEMA_OLDEST, QFS_SCHEMA_VERSION,
+      version > QFS_SCHEMA_VERSION
+          ? "use a newer quorumfs"
+          : "mount the store with the quorumfs version that created it, and copy its files "
+            "to a new store");
 }
 
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error) {

@@ -58,9 +58,6 @@ gboolean qfs_view_relies_on(const QfsView *view, guint node);
 /* Returns TRUE if `node` may have acknowledged a write that is not yet durable on all its replicas. */
 gboolean qfs_view_may_have_recent_writes(const QfsView *view, guint node);
 
-/* The message of a salvage that lacks disk space contains this text, followed by the number of MiB
- * that must be free. */
-#define QFS_SALVAGE_NEEDS "rewriting the database needs "
 /* The start of the reason why a node has failed instead of setting its unusable replica aside. */
 #define QFS_REPLICA_KEPT "its files are kept, because the store may need them"
 

@@ -96,8 +96,9 @@ gboolean qfs_replica_clear_place(const char *dir, const char *name, GError **err
                   *to = g_strconcat(path, ".damaged", NULL);
   if (is_plain(path) || rename_somewhere(path, to))
     return TRUE;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-              "%s is not a regular file and cannot be moved aside: %s", path, g_strerror(errno));
+  qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                   "%s is not a regular file and cannot be moved aside: %s", path,
+                   g_strerror(errno));
   return FALSE;
 }
 
@@ -143,14 +144,15 @@ static gboolean put_new_in_place(const char *dir) {
 gboolean qfs_replica_replace_database(const char *dir, GError **error) {
   if (remove_live(dir, "") && put_new_in_place(dir))
     return TRUE;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-              "cannot replace %s/replica.db with its rewritten copy: %s", dir, g_strerror(errno));
+  qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                   "cannot replace %s/replica.db with its rewritten copy: %s", dir,
+                   g_strerror(errno));
   return FALSE;
 }
 
 static gboolean fail_to_look(const char *dir, GError **error) {
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "cannot look for files in %s: %s",
-              dir, g_strerror(errno));
+  qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                   "cannot look for files in %s: %s", dir, g_strerror(errno));
   return FALSE;
 }
 
@@ -171,8 +173,8 @@ gboolean qfs_replica_end_replacement(const char *dir, GError **error) {
     return fail_to_look(dir, error);
   if (put_new_in_place(dir))
     return TRUE;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "cannot move %s into place: %s",
-              replacement, g_strerror(errno));
+  qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                   "cannot move %s into place: %s", replacement, g_strerror(errno));
   return FALSE;
 }
 
@@ -292,8 +294,8 @@ static gboolean keep_newest(const char *dir, GError **error) {
   for (guint i = 0; done && i < G_N_ELEMENTS(suffixes); i++)
     done = rename_newest(dir, number, suffixes[i]);
   if (!done)
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-                "cannot rename the existing %s/replica.damaged: %s", dir, g_strerror(errno));
+    qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                     "cannot rename the existing %s/replica.damaged: %s", dir, g_strerror(errno));
   return done;
 }
 
@@ -319,8 +321,8 @@ static gboolean move_away(const char *dir, const char *suffix, GError **error) {
     vfs->xDelete(vfs, from, 0);
     return TRUE;
   }
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-              "cannot move the corrupt file %s aside: %s", from, g_strerror(errno));
+  qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                   "cannot move the corrupt file %s aside: %s", from, g_strerror(errno));
   return FALSE;
 }
 
@@ -347,9 +349,9 @@ gboolean qfs_replica_set_aside(const char *dir, const char *reason, gboolean has
     if (!move_away(dir, suffixes[i], error))
       return FALSE;
   if (has_replacement && !put_new_in_place(dir)) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-                "%s: cannot replace the corrupt replica with a new one: %s", dir,
-                g_strerror(errno));
+    qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, qfs_cause_of_errno(errno),
+                     "%s: cannot replace the corrupt replica with a new one: %s", dir,
+                     g_strerror(errno));
     return FALSE;
   }
   return TRUE;

@@ -180,6 +180,14 @@ static void close_node(HarnessNode *node) {
   node->process = 0;
 }
 
+/* Tells the coordinator that a node has closed. `reason` is NULL unless it has failed. */
+static void report_gone(Harness *harness, guint node, guint64 process, const char *reason,
+                        QfsNodeSet awaited) {
+  g_autoptr(GError) failure =
+      reason != NULL ? g_error_new_literal(QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, reason) : NULL;
+  qfs_coordinator_node_gone(harness->coordinator, node, process, failure, awaited);
+}
+
 static void on_open(Harness *harness, const Event *event) {
   HarnessNode *node = &harness->node[event->node];
   g_autoptr(GError) error = NULL;
@@ -187,8 +195,7 @@ static void on_open(Harness *harness, const Event *event) {
     return;
   if (qfs_node_set_has(harness->unavailable, event->node)) {
     node->process = 0;
-    qfs_coordinator_node_gone(harness->coordinator, event->node, event->process,
-                              "injected: the node is unavailable", 0);
+    report_gone(harness, event->node, event->process, "injected: the node is unavailable", 0);
     return;
   }
   node->meter.now_us = &harness->now_us;
@@ -202,7 +209,7 @@ static void end_node(Harness *harness, guint number, const char *reason) {
   const guint64 process = harness->node[number].process;
   close_node(&harness->node[number]);
   if (process != 0 && harness->coordinator != NULL)
-    qfs_coordinator_node_gone(harness->coordinator, number, process, reason, 0);
+    report_gone(harness, number, process, reason, 0);
 }
 
 static void remove_node(Harness *harness, guint number, guint64 incarnation) {
@@ -210,7 +217,7 @@ static void remove_node(Harness *harness, guint number, guint64 incarnation) {
   close_node(node);
   mem_disk_free(node->disk);
   node->disk = mem_disk_new(number);
-  qfs_coordinator_node_gone(harness->coordinator, number, incarnation, NULL, 0);
+  report_gone(harness, number, incarnation, NULL, 0);
 }
 
 static gboolean takes_space(const Harness *harness, const QfsMessage *message) {
@@ -236,8 +243,7 @@ static void replace_replica(Harness *harness, const QfsMessage *message) {
                                  ? mem_disk_find_names(node->disk, peers, message->hello.evicted)
                                  : 0;
   if (awaited != 0) {
-    qfs_coordinator_node_gone(harness->coordinator, message->node, process, "it lacks names",
-                              awaited);
+    report_gone(harness, message->node, process, "it lacks names", awaited);
     return;
   }
   const gboolean is_salvaged = message->type == QFS_MESSAGE_HELLO && mem_disk_salvage(node->disk);

@@ -170,11 +170,11 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
 
 /* Completes all requests that were sent to this incarnation of the node. */
 void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnation,
-                               const char *reason, QfsNodeSet awaited) {
-  if (reason != NULL) {
+                               const GError *failure, QfsNodeSet awaited) {
+  if (failure != NULL) {
     c->starts_failed++;
     g_free(c->reason);
-    c->reason = g_strdup(reason);
+    c->reason = g_strdup(failure->message);
   }
   g_autoptr(GList) requests = g_hash_table_get_values(c->open);
   for (GList *l = requests; l != NULL; l = l->next) {

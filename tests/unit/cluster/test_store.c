@@ -469,8 +469,8 @@ static void test_lost_directory_elsewhere(Fixture *f, gconstpointer data) {
 
 static gboolean wait_for_fault(const QfsStore *store, const char *part) {
   for (guint i = 0; i < 6000; i++) {
-    g_autofree char *fault = qfs_store_fault(store);
-    if (part == NULL ? fault == NULL : fault != NULL && strstr(fault, part) != NULL)
+    g_autoptr(GError) fault = qfs_store_fault(store);
+    if (part == NULL ? fault == NULL : fault != NULL && strstr(fault->message, part) != NULL)
       return TRUE;
     g_usleep(10000);
   }

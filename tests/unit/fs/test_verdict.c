@@ -3,6 +3,8 @@
 #include "fs/control/status/disks.h"
 #include "fs/control/status/verdict.h"
 
+#include <errno.h>
+
 #include <string.h>
 
 /* Returns the status of a healthy store with five nodes and three replicas. */
@@ -211,52 +213,71 @@ static void test_removed_node_is_not_a_fault(void) {
 static void test_full_disk_remedy_is_to_free_space(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason =
-      g_strdup("/disk3/qfs/replica.db: commit: database or disk is full (SQLite 13)");
+  status->node[2].cause = QFS_CAUSE(FULL);
   assert_verdict(
       status, CONTROL_DEGRADED,
       "node 3 failed: its disk is full; the store can tolerate 1 more failure",
       "free up space on the disk that holds /disk3/qfs; node 3 then restarts automatically");
 }
 
-static void assert_remedy(const char *reason, const char *summary, const char *remedy) {
+static void assert_remedy(QfsCause cause, const char *summary, const char *remedy) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason = g_strdup(reason);
+  status->node[2].cause = cause;
   assert_verdict(status, CONTROL_DEGRADED, summary, remedy);
 }
 
 /* If the disk did not cause a node's failure, the remedy must not point at the disk. */
 static void test_disk_is_not_blamed_for_other_failures(void) {
   assert_remedy(
-      "its directory holds the replica of node 2",
+      QFS_CAUSE(OTHER_NODE),
       "node 3 failed: its files belong to another node; the store can tolerate 1 more failure",
       "put the node's own directory or disk back at the path of any node; node 3 then restarts "
       "automatically");
-  assert_remedy("/disk3/qfs/replica.db: cannot open the database (SQLite 14, Too many open files)",
+  assert_remedy(qfs_cause_of_errno(EMFILE),
                 "node 3 failed: the daemon has run out of file descriptors (ulimit -n); the store "
                 "can tolerate 1 more failure",
                 "raise the daemon's resource limit and remount, or stop the programs that exhaust "
                 "it; node 3 then restarts automatically");
 }
 
-/* Words such as "full" or "quota" in a directory name must not be mistaken for the cause of a
- * failure. */
-static void test_directory_name_is_not_mistaken_for_a_cause(void) {
+/* Returns the verdict on a store in which node 3 and store.conf fail with this cause and message. */
+static char *verdict_on(QfsCause cause, const char *message) {
   QfsEngineStatus *status = healthy();
+  g_autoptr(GError) error = NULL;
+  qfs_replica_fail(&error, QFS_REPLICA_ERROR_IO, cause, "%s", message);
+  g_prefix_error(&error, "%s: ", message);
+  status->store_dir = g_strdup("/srv/kv");
+  status->store_fault = g_error_copy(error);
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  g_free(status->node[2].dir);
-  status->node[2].dir = g_strdup("/home/fuller/quota");
-  status->node[2].reason =
-      g_strdup("/home/fuller/quota/replica.db: file is not a database (SQLite 26)");
-  assert_verdict(status, CONTROL_DEGRADED,
-                 "node 3 failed: its files are corrupt; the store can tolerate 1 more failure",
-                 NULL);
-  status = healthy();
-  status->store_dir = g_strdup("/home/fuller/kv");
-  status->store_fault = g_strdup("directory /home/fuller/kv is missing");
-  assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; the store's directory is missing", NULL);
+  status->node[2].cause = qfs_cause_of(error);
+  status->node[2].reason = g_strdup(error->message);
+  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, "/mnt");
+  qfs_engine_status_free(status);
+  g_assert_nonnull(verdict->remedies[0]);
+  GString *text = g_string_new(NULL);
+  control_verdict_append(text, verdict);
+  return g_string_free(text, FALSE);
+}
+
+/* Each cause has its own verdict, which no wording of the error changes. */
+static void test_wording_of_an_error_changes_nothing(void) {
+  static const char *const wordings[] = {"/home/fuller/quota: the disk is full",
+                                         "replica.db-wal is missing",
+                                         "/disk3 is in use by another process (process 99)",
+                                         "rewriting the database needs 7 MiB",
+                                         "use a newer quorumfs",
+                                         "Eingabe-/Ausgabefehler"};
+  g_autoptr(GHashTable) verdicts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  for (QfsCauseKind kind = QFS_CAUSE_OTHER; kind <= QFS_CAUSE_DELAY; kind++) {
+    const QfsCause cause = {.kind = kind, .bytes = kind == QFS_CAUSE_SALVAGE_SPACE ? 5 << 20 : 0};
+    char *expected = verdict_on(cause, "");
+    for (gsize i = 0; i < G_N_ELEMENTS(wordings); i++) {
+      g_autofree char *found = verdict_on(cause, wordings[i]);
+      g_assert_cmpstr(found, ==, expected);
+    }
+    g_assert_true(g_hash_table_add(verdicts, expected));
+  }
 }
 
 /* After a downgrade of quorumfs, the verdict must recommend the newer version instead of an
@@ -267,9 +288,7 @@ static void test_newer_file_format_remedy_is_to_upgrade(void) {
       status->wanted_replicas = status->placed = 1;
   status->quorum = FALSE;
   status->node[0].state = QFS_NODE_STATE_FAILED;
-  status->node[0].reason =
-      g_strdup("/disk1/qfs/replica.db: the replica has schema version 12, but this "
-               "program supports only version 11; use a newer quorumfs");
+  status->node[0].cause = QFS_CAUSE(NEWER);
   status->waited_for = 1;
   status->waits_for = g_strdup("node 1");
   assert_verdict(
@@ -283,34 +302,27 @@ static void test_newer_file_format_remedy_is_to_upgrade(void) {
 static void test_unmounted_disk_remedy_is_to_mount_it(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason = g_strdup("directory /disk3 is missing");
+  status->node[2].cause = QFS_CAUSE(MISSING);
   assert_verdict(status, CONTROL_DEGRADED,
                  "node 3 failed: its directory is missing; the store can tolerate 1 more failure",
                  "mount the disk that holds /disk3/qfs, or create /disk3 if the disk is new; node "
                  "3 then restarts automatically");
 }
 
-static void test_failed_creation_is_no_missing_directory(void) {
-  const char *reason = "/disk3/qfs/replica.db: cannot open: unable to open database file "
-                       "(SQLite 14, No such file or directory)";
-  g_assert_cmpstr(control_plain_reason(reason, "/disk3/qfs"), ==,
-                  "its files cannot be created; its disk may be full");
-}
-
 /* A missing store directory produces only one remedy, even if a node's directory was inside it. */
 static void test_missing_store_directory_is_reported_once(void) {
   QfsEngineStatus *status = healthy();
   status->store_dir = g_strdup("/srv/kv");
-  status->store_fault = g_strdup("directory /srv/kv is missing");
+  qfs_replica_fail(&status->store_fault, QFS_REPLICA_ERROR_ABSENT, QFS_CAUSE(MISSING), "absent");
   assert_verdict(status, CONTROL_DEGRADED,
                  "all 5 nodes are up; any 2 may fail; the store's directory is missing",
                  "mount the disk that holds /srv/kv, or create /srv/kv if the disk is new; "
                  "store.conf is then recreated automatically");
   status = healthy();
   status->store_dir = g_strdup("/srv/kv");
-  status->store_fault = g_strdup("directory /srv/kv is missing");
+  qfs_replica_fail(&status->store_fault, QFS_REPLICA_ERROR_ABSENT, QFS_CAUSE(MISSING), "absent");
   status->node[4].state = QFS_NODE_STATE_FAILED;
-  status->node[4].reason = g_strdup("directory /srv/kv is missing");
+  status->node[4].cause = QFS_CAUSE(MISSING);
   g_free(status->node[4].dir);
   status->node[4].dir = g_strdup("/srv/kv/node-5");
   assert_verdict(status, CONTROL_DEGRADED,
@@ -321,7 +333,7 @@ static void test_missing_store_directory_is_reported_once(void) {
   status = healthy();
   status->store_dir = g_strdup("/srv/kv");
   status->store_fault =
-      g_strdup("Failed to create file “/srv/kv/store.conf.X”: No space left on device");
+      g_error_new_literal(G_FILE_ERROR, G_FILE_ERROR_NOSPC, "cannot create store.conf");
   assert_verdict(
       status, CONTROL_DEGRADED,
       "all 5 nodes are up; any 2 may fail; store.conf is missing and cannot be recreated: its disk "
@@ -443,7 +455,7 @@ static void test_loss_of_all_nodes_needs_a_backup(void) {
 static void test_locked_replica_names_the_process(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason = g_strdup("/disk3/qfs is in use by another process (process 4711)");
+  status->node[2].cause = (QfsCause){.kind = QFS_CAUSE_IN_USE, .pid = 4711};
   assert_verdict(
       status, CONTROL_DEGRADED,
       "node 3 failed: another process is using its files; the store can tolerate 1 more failure",
@@ -451,8 +463,7 @@ static void test_locked_replica_names_the_process(void) {
       "exits");
   status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason =
-      g_strdup("/disk3/qfs is in use by process 4711, which cannot exit until the disk responds");
+  status->node[2].cause = (QfsCause){.kind = QFS_CAUSE_HUNG, .pid = 4711};
   assert_verdict(status, CONTROL_DEGRADED,
                  "node 3 failed: its disk has hung; the store can tolerate 1 more failure",
                  "process 4711 is still using /disk3/qfs; node 3 restarts automatically when that "
@@ -571,7 +582,7 @@ static void test_salvage_needs_no_action(void) {
   QfsEngineStatus *status = healthy();
   status->node[1].state = QFS_NODE_STATE_OPENING;
   status->node[1].is_salvaging = TRUE;
-  status->node[1].reason = g_strdup("the database file was deleted");
+  status->node[1].cause = QFS_CAUSE(DELETED);
   assert_verdict(status, CONTROL_DEGRADED,
                  "node 2 is being rebuilt; the store can tolerate 1 more failure", "");
   status = healthy();
@@ -673,14 +684,12 @@ int main(int argc, char **argv) {
   g_test_add_func("/verdict/stalled-job", test_stalled_job);
   g_test_add_func("/verdict/full-disk-remedy-is-to-free-space",
                   test_full_disk_remedy_is_to_free_space);
-  g_test_add_func("/verdict/directory-name-is-not-mistaken-for-a-cause",
-                  test_directory_name_is_not_mistaken_for_a_cause);
+  g_test_add_func("/verdict/wording-of-an-error-changes-nothing",
+                  test_wording_of_an_error_changes_nothing);
   g_test_add_func("/verdict/newer-file-format-remedy-is-to-upgrade",
                   test_newer_file_format_remedy_is_to_upgrade);
   g_test_add_func("/verdict/unmounted-disk-remedy-is-to-mount-it",
                   test_unmounted_disk_remedy_is_to_mount_it);
-  g_test_add_func("/verdict/failed-creation-is-no-missing-directory",
-                  test_failed_creation_is_no_missing_directory);
   g_test_add_func("/verdict/missing-store-directory-is-reported-once",
                   test_missing_store_directory_is_reported_once);
   g_test_add_func("/verdict/size-limit-remedy-is-to-delete-or-raise-it",

@@ -228,7 +228,7 @@ static guint come_back(Fixture *fixture, QfsReplica *reader) {
     g_autoptr(QfsRecord) read = NULL;
     const gboolean is_read = reader->ops->record_get(reader, key, &read, NULL);
     n += is_read && qfs_record_exists(read) &&
-         qfs_file_watch_quick_check(fixture->replica->ops->watch(fixture->replica)) == NULL;
+         qfs_file_watch_quick_check(fixture->replica->ops->watch(fixture->replica), NULL);
   }
   return n;
 }
