@@ -1,8 +1,8 @@
 /* Tests the table of injected link faults (link_faults.h). The parsers must accept only valid
  * input, and a printed table must parse back to the same table. */
 #include "cluster/embedded/protocol/placement.h"
-#include "cluster/embedded/runtime/delay_line.h"
 #include "cluster/link_faults.h"
+#include "cluster/timer.h"
 
 #include <pthread.h>
 #include <string.h>
@@ -263,35 +263,30 @@ static void test_random_texts(void) {
   g_assert_cmpuint(taken, >, 1000);
 }
 
-/* Tests of the delay line, which delivers items at a given time. */
+/* Tests of the timer, which delivers delayed messages at a given time. */
 
 typedef struct {
   pthread_mutex_t lock;
   GArray *arrived; /* Numbers (guint) of the delivered items. Guarded by `lock`. */
 } Arrivals;
 
-static gint dropped;
+static Arrivals arrivals = {PTHREAD_MUTEX_INITIALIZER, NULL};
 
-static void on_arrival(gpointer owner, gpointer item) {
-  Arrivals *arrivals = owner;
+static void on_arrival(gpointer item) {
   const guint number = GPOINTER_TO_UINT(item);
-  pthread_mutex_lock(&arrivals->lock);
-  g_array_append_val(arrivals->arrived, number);
-  pthread_mutex_unlock(&arrivals->lock);
+  pthread_mutex_lock(&arrivals.lock);
+  g_array_append_val(arrivals.arrived, number);
+  pthread_mutex_unlock(&arrivals.lock);
 }
 
-static void on_drop(gpointer item) {
-  g_atomic_int_inc(&dropped);
-}
-
-static void test_delay_line(void) {
-  Arrivals arrivals = {PTHREAD_MUTEX_INITIALIZER, g_array_new(FALSE, FALSE, sizeof(guint))};
-  QfsDelayLine *line = qfs_delay_line_new(on_arrival, &arrivals, on_drop);
+static void test_timer(void) {
+  arrivals.arrived = g_array_new(FALSE, FALSE, sizeof(guint));
+  QfsTimer *timer = qfs_timer_new();
   const gint64 now_us = g_get_monotonic_time();
   /* Push the items in reverse order of their due times, with three items for each time. */
   for (guint i = 300; i > 0; i--)
-    qfs_delay_line_push(line, now_us + (gint64)((i - 1) / 3) * 100, GUINT_TO_POINTER(i));
-  qfs_delay_line_push(line, now_us + (gint64)3600 * G_USEC_PER_SEC, GUINT_TO_POINTER(1000));
+    qfs_timer_add(timer, now_us + (gint64)((i - 1) / 3) * 100, on_arrival, GUINT_TO_POINTER(i));
+  qfs_timer_add(timer, now_us + (gint64)3600 * G_USEC_PER_SEC, on_arrival, GUINT_TO_POINTER(1000));
   for (guint arrived = 0; arrived < 300;) {
     g_usleep(1000);
     pthread_mutex_lock(&arrivals.lock);
@@ -300,13 +295,11 @@ static void test_delay_line(void) {
     g_assert_cmpint(g_get_monotonic_time() - now_us, <, 20 * G_USEC_PER_SEC);
   }
   g_assert_cmpint(g_get_monotonic_time() - now_us, >=, 99 * 100);
-  qfs_delay_line_stop(line);
-  g_assert_cmpint(dropped, ==, 1);
-  qfs_delay_line_push(line, now_us, GUINT_TO_POINTER(1001));
-  g_assert_cmpint(dropped, ==, 2);
-  qfs_delay_line_free(line);
-  qfs_delay_line_free(NULL);
   g_assert_cmpuint(arrivals.arrived->len, ==, 300);
+  qfs_timer_free(timer);
+  qfs_timer_free(NULL);
+  g_assert_cmpuint(g_array_index(arrivals.arrived, guint, 300), ==, 1000);
+  g_assert_cmpuint(arrivals.arrived->len, ==, 301);
   g_array_unref(arrivals.arrived);
 }
 
@@ -325,6 +318,6 @@ int main(int argc, char **argv) {
   g_test_add_func("/link-faults/messages-are-dropped-at-the-configured-rate",
                   test_messages_are_dropped_at_the_configured_rate);
   g_test_add_func("/link-faults/random-texts", test_random_texts);
-  g_test_add_func("/link-faults/delay-line", test_delay_line);
+  g_test_add_func("/link-faults/timer", test_timer);
   return g_test_run();
 }

@@ -1,6 +1,6 @@
 /* timer.c - a thread that calls functions at scheduled times. The timer is thread-safe, and no
  * other lock is taken while its lock is held. */
-#include "fs/util/timer.h"
+#include "cluster/timer.h"
 
 typedef struct {
   gint64 at_us;
