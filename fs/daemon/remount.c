@@ -61,11 +61,11 @@ int qfs_remount_daemon(const QfsMount *mount) {
   return dir != NULL ? daemon_in(dir) : 0;
 }
 
-/* Returns the saved options of a store, one per array element. The array is empty if none were
- * saved. */
+/* Returns the saved options of a store, one per array element. If none were saved, its only
+ * element is empty. */
 static char **read_items(const char *store) {
   g_autofree char *text = read_options(store);
-  return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
+  return qfs_options_split(text != NULL ? text : "");
 }
 
 char *qfs_remount_limits(const char *store) {
@@ -96,8 +96,8 @@ static gboolean is_given(const QfsOptions *options, const char *others, const ch
   /* The store's default may take the place of these two. */
   if (strcmp(name, "noatime") == 0 || strcmp(name, "relatime") == 0)
     return qfs_options_has_fuse(options, "noatime") == (strcmp(name, "noatime") == 0);
-  g_autofree char *pattern = g_strdup_printf("(^|,)%s($|[,=])", name);
-  return g_regex_match_simple(pattern, others, G_REGEX_RAW, 0);
+  g_auto(GStrv) items = qfs_options_split(others);
+  return qfs_options_list_has(items, name);
 }
 
 char *qfs_remount_dropped(const QfsOptions *options) {
