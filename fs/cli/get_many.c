@@ -7,6 +7,7 @@
  */
 #include "fs/cli/get_many.h"
 #include "fs/cli/history/history.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -163,13 +164,7 @@ static int take_frames(Dump *dump, GByteArray *input) {
 /* ---- The scan ---- */
 
 static int send_request(const Dump *dump, int fd) {
-  for (gsize at = 0; at < dump->request->len;) {
-    const ssize_t put = write(fd, dump->request->data + at, dump->request->len - at);
-    if (put < 0 && errno != EINTR)
-      return errno;
-    at += (gsize)MAX(put, 0);
-  }
-  return 0;
+  return qfs_write_all(fd, dump->request->data, dump->request->len) ? 0 : errno;
 }
 
 static int fail_open(const Dump *dump, int error) {

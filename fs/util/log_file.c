@@ -1,6 +1,7 @@
 /* log_file.c - the queue of log lines, and the thread that writes them to the log file. */
 #include "fs/util/log_file.h"
 
+#include "storage/os/plain_file.h"
 #include "storage/os/process.h"
 
 #include <errno.h>
@@ -70,19 +71,6 @@ static void follow_path(QfsLogFile *file) {
   file->fd = fd;
 }
 
-static gboolean write_all(int fd, const char *text, gsize len) {
-  while (len > 0) {
-    const ssize_t put = write(fd, text, len);
-    if (put < 0 && errno == EINTR)
-      continue;
-    if (put <= 0)
-      return FALSE;
-    text += put;
-    len -= (gsize)put;
-  }
-  return TRUE;
-}
-
 /* Inserts a note into the queued log text, at byte offset `place` (-1 for the end), which says
  * that `missed` lines were dropped. The caller holds the lock. */
 static void note_gap(QfsLogFile *file, gssize place, guint missed) {
@@ -113,7 +101,7 @@ static gpointer write_lines(gpointer data) {
     g_mutex_unlock(&file->lock);
 
     follow_path(file);
-    const gboolean written = write_all(file->fd, lines->str, lines->len);
+    const gboolean written = qfs_write_all(file->fd, lines->str, lines->len);
     g_string_free(lines, TRUE);
 
     g_mutex_lock(&file->lock);

@@ -94,19 +94,6 @@ int cli_rpc_open(const CliStore *store, const char *path) {
   return fd;
 }
 
-gboolean cli_rpc_write(int fd, const char *data, gsize len) {
-  while (len > 0) {
-    ssize_t put = write(fd, data, len);
-    if (put < 0 && errno == EINTR)
-      continue;
-    if (put < 0)
-      return FALSE;
-    data += put;
-    len -= (gsize)put;
-  }
-  return TRUE;
-}
-
 char *cli_rpc_execute(int fd) {
   char answer[ANSWER_BYTES];
   const ssize_t got = TEMP_FAILURE_RETRY(pread(fd, answer, sizeof answer, 0));

@@ -43,8 +43,6 @@ void cli_rpc_append_line(GString *out, const CliAction *action, CliAnchor anchor
                          gboolean only_checks);
 /* Opens a request. On failure, prints an error about `path` and returns -1. */
 int cli_rpc_open(const CliStore *store, const char *path);
-/* Writes the next bytes of a request. Returns FALSE and sets errno on failure. */
-gboolean cli_rpc_write(int fd, const char *data, gsize len);
 /* Executes the request, and returns its newly allocated answer without the newline. Returns NULL and sets
  * errno on failure. */
 char *cli_rpc_execute(int fd);
@@ -54,7 +52,7 @@ int cli_rpc_failed(const char *path, int error, const char *explanation);
 /* For an error that has left the key alone. A timeout concerns an earlier step, such as the creation of
  * a parent directory. */
 int cli_rpc_failed_in_store(const CliStore *store, const char *path, int error);
-/* For an error of cli_rpc_write. */
+/* For an error of a write to the request. */
 int cli_rpc_refused(const CliStore *store, const char *path, int error);
 /* For an error of cli_rpc_execute, or one that an answer states. */
 int cli_rpc_commit_failed(const char *path, int error, const char *explanation);

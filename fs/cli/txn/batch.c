@@ -1,5 +1,6 @@
 /* batch.c - the client's side of the transactions of .quorumfs/rpc. See batch.h. */
 #include "fs/cli/txn/batch.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -51,8 +52,8 @@ static int call(const CliStore *store, const char *path, const GString *head, GB
   g_auto(CliFd) fd = cli_rpc_open(store, path);
   if (fd < 0)
     return CLI_FAILED;
-  if (!cli_rpc_write(fd, head->str, head->len) ||
-      (body != NULL && !cli_rpc_write(fd, g_bytes_get_data(body, NULL), g_bytes_get_size(body))))
+  if (!qfs_write_all(fd, head->str, head->len) ||
+      (body != NULL && !qfs_write_all(fd, g_bytes_get_data(body, NULL), g_bytes_get_size(body))))
     return errno == EINVAL
                ? cli_rpc_failed(
                      path, EINVAL,

@@ -6,6 +6,7 @@
 
 #include "fs/cli/txn/json_stream.h"
 #include "fs/util/ttl.h"
+#include "storage/os/plain_file.h"
 #include "storage/record/record.h"
 
 #include <errno.h>
@@ -139,7 +140,7 @@ static gboolean set_value(Reader *reader, CliEntry *entry, GBytes *value) {
       g_unlink(path);
   }
   if (reader->spool < 0 ||
-      !cli_rpc_write(reader->spool, g_bytes_get_data(value, NULL), spooled.len)) {
+      !qfs_write_all(reader->spool, g_bytes_get_data(value, NULL), spooled.len)) {
     cli_fail(cli_code(errno),
              "%s: cannot keep the large values in %s: %s; set TMPDIR to another directory",
              cli_run.command, g_get_tmp_dir(), g_strerror(errno));
