@@ -156,14 +156,6 @@ gboolean qfs_settings_merge(QfsSettings *settings, const QfsSettings *changes) {
   return is_modified;
 }
 
-gint64 qfs_settings_history_cut(const QfsSettings *settings, const QfsSettings *changes,
-                                gint64 now_s) {
-  const guint64 history_s = qfs_settings_get(settings, QFS_SETTING_HISTORY);
-  const gboolean is_longer =
-      changes->is_set[QFS_SETTING_HISTORY] && changes->value[QFS_SETTING_HISTORY] > history_s;
-  return is_longer && history_s != 0 ? MAX(now_s - (gint64)history_s, 0) : 0;
-}
-
 char *qfs_settings_to_list(const QfsSettings *settings) {
   GString *list = g_string_new(NULL);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)

@@ -75,12 +75,6 @@ gboolean qfs_settings_parse(QfsSettings *settings, QfsSetting setting, const cha
 /* Copies the values that are set in `changes` to `settings`. Returns TRUE if that modified
  * `settings`. */
 gboolean qfs_settings_merge(QfsSettings *settings, const QfsSettings *changes);
-/* If `changes` lengthen the history, returns the *history cut*: the time up to which entries of the
- * trash may have expired under `settings`. Returns 0 otherwise, and if the history was disabled.
- * Times are in seconds since 1970. An engine saves the latest cut atomically with the change,
- * because the new setting no longer shows which removals are incomplete. */
-gint64 qfs_settings_history_cut(const QfsSettings *settings, const QfsSettings *changes,
-                                gint64 now_s);
 /* Returns the values that are set as a newly allocated, possibly empty list such as
  * "sync=on,history=7d". */
 char *qfs_settings_to_list(const QfsSettings *settings);

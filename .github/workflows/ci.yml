@@ -26,6 +26,4 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # One test builds an earlier version from the history.
       - run: sudo --preserve-env=QUORUMFS_MESON_ARGS tests/run.sh --full --strict

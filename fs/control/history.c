@@ -71,7 +71,6 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
 
 void control_add_history(json_t *json, const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "history_s", status->history_s);
-  status_add_number(json, "history_cut_s", (guint64)status->history_cut_s);
   status_add_number(json, "history_bytes", status->history_bytes);
   status_add_number(json, "trash_bytes", status->trash_bytes);
   status_add_number(json, "snapshots_bytes", status->snapshots_bytes);

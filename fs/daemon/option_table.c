@@ -197,7 +197,7 @@ static gboolean matches(const char *pattern, const char *text) {
 const char *qfs_option_hint(const char *name) {
   if (matches("://|@", name))
     return "found a URL where an option was expected: endpoints are joined by '+', not by commas";
-  if (matches("(?i)secret|access_?key|^(s3|chunks)_key$", name))
+  if (matches("(?i)secret|access_?key|^s3_key$", name))
     return "credentials cannot be given as options: " NO_KEYS;
   if (matches("(?i)^pass(word|wd)?$", name))
     return "a password cannot be given as an option: " NO_PASSWORD;

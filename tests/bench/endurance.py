@@ -109,7 +109,7 @@ class Store(peers.Mounted):
     def delete_node(self):
         before = self.status()
         # The rename keeps the deletion from racing with the rebuild.
-        os.rename(before["node"][2]["directory"], self.path("deleted"))
+        os.rename(before["node"][2]["path"], self.path("deleted"))
         shutil.rmtree(self.path("deleted"))
         self.wait_for(lambda status: status["replicas_rebuilt"] > before["replicas_rebuilt"])
         self.wait_until_healthy()

@@ -85,8 +85,6 @@ QfsSettings qfs_store_settings(QfsStore *store);
 /* Durably saves the settings that are set in `changes`. On failure, the saved settings are
  * unchanged. The store must be ready. Any thread may call this. */
 gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GError **error);
-/* Returns the saved history cut (cluster/settings.h), or 0. Blocks while store.conf is written. */
-gint64 qfs_store_history_cut(QfsStore *store);
 
 /* Returns the wall-clock time in milliseconds at which the last scrub ended, as recorded in the
  * file `scrubbed`. Returns 0 if no scrub has ended or the time is unknown. */

@@ -89,7 +89,6 @@ static void set_damaged(const char *why, GError **error) {
  * default could delete snapshots. */
 static gboolean read_settings(GKeyFile *file, QfsStoreConf *conf, GError **error) {
   conf->settings_revision = g_key_file_get_uint64(file, SETTINGS_GROUP, "revision", NULL);
-  conf->history_cut_s = MAX(g_key_file_get_int64(file, SETTINGS_GROUP, "cut", NULL), 0);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     g_autoptr(GError) failure = NULL;
     g_autofree char *text =
@@ -107,8 +106,6 @@ static gboolean read_settings(GKeyFile *file, QfsStoreConf *conf, GError **error
 static void write_settings(GKeyFile *file, const QfsStoreConf *conf) {
   if (conf->settings_revision != 0)
     g_key_file_set_uint64(file, SETTINGS_GROUP, "revision", conf->settings_revision);
-  if (conf->history_cut_s != 0)
-    g_key_file_set_int64(file, SETTINGS_GROUP, "cut", conf->history_cut_s);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     if (conf->settings.is_set[i]) {
       g_autofree char *text = qfs_settings_text(&conf->settings, i);
@@ -178,6 +175,7 @@ static const char *find_fault(const char *group, const char *key, const char *va
   static const char *const texts[] = {"uuid", "state", "directory", "identity", NULL};
   static const char *const numbers[] = {"format",   "nodes",       "replicas", "places",
                                         "given_up", "given_up_ms", NULL};
+  /* Earlier releases wrote "cut", which is ignored. */
   static const char *const settings_numbers[] = {"revision", "cut", NULL};
   const gboolean in_store = strcmp(group, GROUP) == 0,
                  in_settings = strcmp(group, SETTINGS_GROUP) == 0;

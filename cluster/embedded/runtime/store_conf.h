@@ -21,7 +21,6 @@
  *
  *   [settings]                 absent if no setting was ever given
  *   revision=1766480000000     increases with each change, so that the newest copy can be found
- *   cut=1766390000             the history cut (cluster/settings.h), if there is one
  *   history=30d                one line for each setting that was given (cluster/settings.h)
  *
  * A store.conf without a checksum may have been edited by hand. An unknown or repeated key then
@@ -64,7 +63,6 @@ typedef struct {
   char *node_dirs[QFS_NODES_MAX]; /* Absolute directory of each node, or NULL for the default. */
   QfsSettings settings;
   guint64 settings_revision; /* 0 if the settings were never changed. */
-  gint64 history_cut_s;      /* See qfs_settings_history_cut. */
   /* Directory of the store at the time when store.conf was written, or NULL if an older quorumfs
    * did not record it. This field is filled in when the file is read and ignored when it is
    * written. */

@@ -250,7 +250,6 @@ gboolean qfs_store_adopt_newer_settings(const char *dir, const char *node_dir, Q
   if (is_newer) {
     conf->settings = copy.settings;
     conf->settings_revision = copy.settings_revision;
-    conf->history_cut_s = copy.history_cut_s;
   }
   qfs_store_conf_clear(&copy);
   return is_newer;

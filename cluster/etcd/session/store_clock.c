@@ -22,8 +22,6 @@ typedef struct {
   /* The writer's EtcdEnv.clock_id, and its monotonic time when the sample was taken. */
   guint64 clock_id, monotonic_us;
   gboolean is_read_only; /* The writer is a read-only mount. */
-  /* The writer runs quorumfs 0.8, which answers samples even from a read-only mount. */
-  gboolean is_legacy;
   /* The revision that wrote the sample, or 0 if there is none, and when the mirror received it. */
   gint64 written, seen_us;
 } Sample;
@@ -85,14 +83,11 @@ static Sample sample_of(const EtcdStoreClock *clock, guint64 session) {
   sample.time_us = (gint64)etcd_read_number(&in);
   sample.wall_us = (gint64)etcd_read_number(&in);
   sample.revision = (gint64)etcd_read_number(&in);
-  sample.is_set = etcd_read_number(&in) != 0;
+  etcd_read_number(&in); /* Unused. */
   sample.clock_id = etcd_read_number(&in);
   sample.monotonic_us = etcd_read_number(&in) & G_MAXINT64 >> 2;
-  sample.is_legacy = !etcd_has_more(&in);
-  if (!sample.is_legacy) {
-    sample.is_read_only = etcd_read_number(&in) != 0;
-    sample.is_set = etcd_read_number(&in) != 0;
-  }
+  sample.is_read_only = etcd_read_number(&in) != 0;
+  sample.is_set = etcd_read_number(&in) != 0;
   /* The times must stay in range when they are converted to nanoseconds. */
   const gboolean is_valid = !in.is_damaged &&
                             (guint64)MAX(sample.time_us, sample.wall_us) < G_MAXINT64 / 2000 &&
@@ -108,9 +103,7 @@ static void write_sample(EtcdStoreClock *clock, EtcdTxn *txn, gint64 offset_us, 
   etcd_write_number(out, (guint64)MAX(now_us + offset_us, 0));
   etcd_write_number(out, (guint64)MAX(wall_us(clock), 0));
   etcd_write_number(out, (guint64)mirror_of(clock)->applied);
-  /* `is_set` is written twice. Hosts of version 0.8 read only this first copy. A read-only mount
-   * writes FALSE here, because those hosts would otherwise take their time from it. */
-  etcd_write_number(out, is_set && !is_read_only);
+  etcd_write_number(out, 0); /* Unused. */
   etcd_write_number(out, mirror_of(clock)->io->env->clock_id);
   etcd_write_number(out, (guint64)now_us);
   etcd_write_number(out, is_read_only);
@@ -151,10 +144,10 @@ static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
 }
 
 /* Returns TRUE if the session is writable. A sample records whether its writer is read-only. If the
- * session has no sample, or one of version 0.8, the clock ID in the session's reservation decides,
+ * session has no sample, the clock ID in the session's reservation decides,
  * because read-only mounts take the highest IDs (session.h). */
 static gboolean is_writable(const EtcdSlot *reservation, const Sample *sample) {
-  if (sample->written != 0 && !sample->is_legacy)
+  if (sample->written != 0)
     return !sample->is_read_only;
   return etcd_reservation_is_writable(reservation->key);
 }
@@ -191,10 +184,6 @@ static Others look_at_others(const EtcdStoreClock *clock) {
       continue;
     const Sample sample = sample_of(clock, session);
     const gboolean may_write = is_writable(reservation, &sample);
-    /* Ignore an older read-only mount of version 0.8, which answers this session's samples. If this
-     * session answered those answers in turn, the two would never stop writing. */
-    if (!may_write && sample.is_legacy && sample.is_set && reservation->revision < age)
-      continue;
     gint64 *last = sample.is_set ? &others.last_question : &others.last_newcomer;
     *last = MAX(*last, sample.written);
     if (may_write && reservation->revision < oldest) {

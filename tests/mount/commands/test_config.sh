@@ -72,8 +72,8 @@ is "$(config | awk '$1 == "history" { print $2, $3 }')" "30d 1d" "config lists t
 is "$(config | awk 'length > 80')" "" "the list fits in 80 columns"
 is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config)" "$(config)" "config finds the mount without a path"
 is "$(config --json | python3 -c \
-  'import json, sys; s = json.load(sys.stdin)["settings"]; print(s["sync"]["value"], *s["history"].values())')" \
-  "False 30d 2592000 86400 seconds 2592000" "config --json has the text, the number, the default and the unit"
+  'import json, sys; s = json.load(sys.stdin)["settings"]; print(s["sync"]["text"], *s["history"].values())')" \
+  "off 30d 1d seconds 2592000" "config --json has the text, the number, the default and the unit"
 
 # ---- invalid changes ----
 fails_with 2 "invalid setting history=-1d: expected a duration" "config rejects a negative duration" \

@@ -42,6 +42,6 @@ mv "$work/away2" "$work/disk2"
 set_state 2 up
 passes "the acknowledged value is served once the node is back" within 60 has_value new
 passes "the node catches up" within 60 is_up 2
-is "$(jq -c '[.lost_names, .data_loss_since_ms // 0]' "$mnt/.quorumfs/status.json")" '[[],0]' "no loss is reported"
+is "$(jq -c '[.lost_names, .data_loss_since]' "$mnt/.quorumfs/status.json")" '[[],null]' "no loss is reported"
 unmount_store
 finish

@@ -29,7 +29,7 @@ is "$(compressed)" 0 "compression=none compresses nothing"
 passes "and status reports no gain" ratio_is '== 1'
 fails_with 2 "'zstd' or 'none'" "an unknown method is refused" "$QUORUMFS" config "$mnt" compression=lz4
 "$QUORUMFS" config "$mnt" compression=zstd >/dev/null
-is "$("$QUORUMFS" config --json "$mnt" | jq -r '.. | .compression?.value // empty')" zstd "config changes the setting"
+is "$("$QUORUMFS" config --json "$mnt" | jq -r '.. | .compression?.text // empty')" zstd "config changes the setting"
 is "$(compressed)" 0 "existing rows stay as they are"
 before=$(status_number disk_live_bytes)
 copy packed

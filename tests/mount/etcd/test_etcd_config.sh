@@ -60,7 +60,7 @@ given="history=2d history_size=1.5G tombstone_grace=1h gc_delay=3s compact=0 etc
 is "$(settings b)" "$given" "the change applies at once, whatever the mount's options were"
 within 120 has_setting a compact=0
 is "$(settings a)" "$given" "the other host gets the whole change"
-is "$(config a --json | jq -c '.settings | [keys, .gc_delay.value]')" \
+is "$(config a --json | jq -c '.settings | [keys, .gc_delay.number]')" \
   '[["compact","etcd_quota","gc_delay","history","history_size","tombstone_grace"],3]' \
   "config --json has the settings of this engine"
 random_bytes 200K >"$work/b/large" && rm "$work/b/large" && "$QUORUMFS" gc --history "$work/b" &>/dev/null

@@ -224,11 +224,5 @@ if ! is_over_etcd; then
   is "$(names "$mnt/cut")" "second third" "the rest of it returns"
 fi
 
-# --- hosts of version 0.9 read when history was raised ---
-for period in 9s 1h 1d; do "$QUORUMFS" config "$mnt" history=$period >/dev/null 2>&1; done
-cut=$(status_number history_cut_s)
-unmount_store
-mount_later "$(xargs <"$work/clock")" || exit 1
-is "$((cut > 0)) $(status_number history_cut_s)" "1 $cut" "the store saves up to when a shorter history applied"
 unmount_store
 finish

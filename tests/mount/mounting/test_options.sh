@@ -154,7 +154,7 @@ unmount_store
 fails_with 2 "option nodes=2: the store has 3 replicas of each key" "mount rejects fewer nodes than replicas" \
   "$QUORUMFS" mount -o "store=$store,nodes=2" "$mnt"
 mount_store existing,nosync,node2="$work/second" || exit 1
-is "$(status_number nodes) $(status_number replicas)" "3 3" \
+is "$(jq ".node | length" "$mnt/.quorumfs/status.json") $(status_number replicas)" "3 3" \
   "an existing store remembers its numbers of nodes and replicas"
 
 # ---- copies of a store that has one node in an external directory ----

@@ -242,7 +242,7 @@ heal "after the rejected partitions"
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "'nodes' prints a table"
 passes "'nodes --json' lists five nodes" \
   bash -c "'$QUORUMFS' nodes --json '$mnt' |
-    python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)[\"nodes\"]] == [1,2,3,4,5]'"
+    python3 -c 'import json,sys; assert [n[\"number\"] for n in json.load(sys.stdin)[\"nodes\"]] == [1,2,3,4,5]'"
 passes "'nodes' takes a node down" "$QUORUMFS" nodes "$mnt" 2 down
 is "$(state 2)" down "the node is down after 'nodes 2 down'"
 passes "'nodes' brings a node up" "$QUORUMFS" nodes "$mnt" 2 up

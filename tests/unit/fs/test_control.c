@@ -319,7 +319,7 @@ static void test_status_needs_no_store_request(Fixture *fixture, gconstpointer d
   qfs_control_close(file);
   g_autoptr(json_t) object = json_loads(text, 0, NULL);
   g_assert_nonnull(object);
-  g_assert_cmpint(qfs_json_get_number(object, "nodes", 0), ==, 5);
+  g_assert_cmpint(json_array_size(json_object_get(object, "node")), ==, 5);
   g_assert_cmpint(qfs_json_get_number(object, "non_durable_versions", 0), ==, 4);
   g_assert_cmpint(qfs_json_get_number(object, "pid", 0), ==, getpid());
   json_t *nodes = json_object_get(object, "node");

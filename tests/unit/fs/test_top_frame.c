@@ -47,10 +47,10 @@ static void test_shows_operations_since_the_previous_sample(void) {
 
 static void test_shows_repairs_in_progress(void) {
   g_autofree char *none =
-      frame("{}", "{\"node\": [{\"node\": 1, \"state\": \"up\"}]}", 1, TOP_BY_NUMBER);
+      frame("{}", "{\"node\": [{\"number\": 1, \"state\": \"up\"}]}", 1, TOP_BY_NUMBER);
   assert_shows(none, "\nbackground tasks: none\n");
   g_autofree char *text = frame("{}",
-                                "{\"node\": [{\"node\": 1, \"state\": \"rebuilding\", "
+                                "{\"node\": [{\"number\": 1, \"state\": \"rebuilding\", "
                                 "\"progress_percent\": 41, \"seconds_left\": 250}]}",
                                 1, TOP_BY_NUMBER);
   assert_shows(text, "\nbackground tasks: node 1 rebuilding 41% (about 4 minutes left)\n");
@@ -67,11 +67,12 @@ static void test_shows_repairs_in_progress(void) {
 }
 
 static void assert_order(TopSort sort, const char *first, const char *second) {
-  static const char status[] = "{\"node\": ["
-                               "{\"node\": 1, \"state\": \"up\", \"in_sync\": true, \"lag\": 0, "
-                               "\"keys\": 5, \"bytes\": 1024},"
-                               "{\"node\": 2, \"state\": \"down\", \"in_sync\": false, \"behind\": "
-                               "3, \"keys\": 4, \"bytes\": 2048}]}";
+  static const char status[] =
+      "{\"node\": ["
+      "{\"number\": 1, \"state\": \"up\", \"in_sync\": true, \"lag\": 0, "
+      "\"keys\": 5, \"bytes\": 1024},"
+      "{\"number\": 2, \"state\": \"down\", \"in_sync\": false, \"behind\": "
+      "3, \"keys\": 4, \"bytes\": 2048}]}";
   g_autofree char *text = frame("{}", status, 1, sort);
   const char *one = strstr(text, first), *other = strstr(text, second);
   g_assert_true(one != NULL && other != NULL && one < other);
