@@ -24,10 +24,10 @@ gboolean qfs_etcd_options_check(const QfsEtcdConfig *config, GError **error) {
   if (config->password_file != NULL && config->user == NULL)
     return qfs_option_fail(error,
                            "option password_file= requires login=, which has replaced user=");
-  if (config->chunks == NULL && (config->chunks_region != NULL || config->chunks_key_file != NULL))
+  if (config->s3_url == NULL && (config->s3_region != NULL || config->s3_key_file != NULL))
     return qfs_option_fail(error, "options s3_region= and s3_key_file= require s3=");
-  if (config->chunks_cacert != NULL &&
-      (config->chunks == NULL || !g_str_has_prefix(config->chunks, "s3+https:")))
+  if (config->s3_cacert != NULL &&
+      (config->s3_url == NULL || !g_str_has_prefix(config->s3_url, "s3+https:")))
     return qfs_option_fail(error, "option s3_cacert= requires s3=s3+https://...");
   return check_tls(config, error);
 }

@@ -124,18 +124,18 @@ static const QfsOption table[] = {
      .secret = ":", .advice = NO_PASSWORD, .help = "log in to etcd as this user, with a password"},
     {"password_file", "FILE", ETCD(PATH, password_file),
      .help = "read the password from FILE (default: use $QUORUMFS_ETCD_PASSWORD)"},
-    {"s3", "URL", ETCD(TEXT, chunks), .form = "^s3\\+" SERVER "(/[\\w-][\\w.-]*)+/?$",
+    {"s3", "URL", ETCD(TEXT, s3_url), .form = "^s3\\+" SERVER "(/[\\w-][\\w.-]*)+/?$",
      .expected = "s3+https://HOST/BUCKET[/FOLDER], with letters, digits, '-', '_' and '.' in names",
      .secret = "[@?]", .advice = NO_KEYS,
      .help = "object store for large files, as s3+https://HOST/BUCKET[/FOLDER]; without it, a "
              "file holds at most 8 MiB of data"},
-    {"s3_region", "NAME", ETCD(TEXT, chunks_region), .form = "^[\\w.-]+$",
+    {"s3_region", "NAME", ETCD(TEXT, s3_region), .form = "^[\\w.-]+$",
      .expected = "a region, such as us-east-1",
      .help = "region of the bucket (default: $AWS_REGION, or us-east-1)"},
-    {"s3_cacert", "FILE", ETCD(PATH, chunks_cacert),
+    {"s3_cacert", "FILE", ETCD(PATH, s3_cacert),
      .help = "CA certificate for verifying the object store (default: the system's CA "
              "certificates)"},
-    {"s3_key_file", "FILE", ETCD(PATH, chunks_key_file), .secret = "^[\\w-]+:", .advice = NO_KEYS,
+    {"s3_key_file", "FILE", ETCD(PATH, s3_key_file), .secret = "^[\\w-]+:", .advice = NO_KEYS,
      .help = "read the credentials from FILE, as KEY:SECRET (default: use $AWS_ACCESS_KEY_ID and "
              "$AWS_SECRET_ACCESS_KEY)"},
     {"read_leases", NULL, ETCD(FLAG, read_leases),

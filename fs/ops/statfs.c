@@ -76,7 +76,7 @@ static guint64 slack_bytes(const QfsEngineStatus *status) {
 static struct statvfs measure(QfsFs *fs, const QfsEngineStatus *status, guint64 extra_bytes) {
   struct statvfs st = {0};
   if (status->multihost != NULL)
-    sum_etcd(status->multihost, fs->engine->config.etcd.chunks != NULL, &st);
+    sum_etcd(status->multihost, fs->engine->config.etcd.s3_url != NULL, &st);
   else
     sum_disks(status, &st);
   st.f_bavail += extra_bytes / st.f_frsize;

@@ -134,7 +134,7 @@ char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
   if (status == QFS_NO_QUORUM && !qfs_engine_is_multihost(engine))
     return describe_no_quorum(engine);
   const char *meaning = qfs_failure_explain_multihost(qfs_status_to_errno(status), FALSE);
-  const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
+  const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.s3_url != NULL;
   if (!qfs_engine_is_multihost(engine) || meaning == NULL || is_other_limit)
     return g_strdup(qfs_status_name(status));
   if (status == QFS_TOO_BIG || status == QFS_OVERFLOW || status == QFS_PROGRAM_RUNS)

@@ -59,11 +59,10 @@ static gboolean read_keys(S3Account *account, const char *path, GError **error) 
 S3Account *s3_account_new(const QfsEtcdConfig *config, GError **error) {
   S3Account *account = g_new0(S3Account, 1);
   const char *region =
-      config->chunks_region != NULL ? config->chunks_region : from_environment("AWS_REGION");
+      config->s3_region != NULL ? config->s3_region : from_environment("AWS_REGION");
   account->signing = g_strdup_printf("aws:amz:%s:s3", region != NULL ? region : "us-east-1");
-  account->cacert = config->chunks_cacert;
-  if (!read_url(account, config->chunks, error) ||
-      !read_keys(account, config->chunks_key_file, error))
+  account->cacert = config->s3_cacert;
+  if (!read_url(account, config->s3_url, error) || !read_keys(account, config->s3_key_file, error))
     g_clear_pointer(&account, s3_account_free);
   return account;
 }

@@ -17,7 +17,7 @@ typedef struct {
   const char *cacert;
 } S3Account;
 
-/* Parses the bucket URL in config->chunks and reads the S3 credentials. `config` is borrowed.
+/* Parses the bucket URL in config->s3_url and reads the S3 credentials. `config` is borrowed.
  * Returns NULL and sets `error` on failure. */
 S3Account *s3_account_new(const QfsEtcdConfig *config, GError **error);
 void s3_account_free(S3Account *account);

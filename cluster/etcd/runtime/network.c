@@ -154,7 +154,7 @@ Network *network_new(const QfsEngineConfig *config, GError **error) {
                            .compact = env_compact,
                            .usage = env_usage};
   network->http = http_new(config->timeout_ms);
-  if (config->etcd.chunks == NULL || add_bucket(network, config, error))
+  if (config->etcd.s3_url == NULL || add_bucket(network, config, error))
     network->members = members_new(config, network->http, error);
   network->calls.members = network->watch.members = network->members;
   if (network->members == NULL)

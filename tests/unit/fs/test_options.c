@@ -285,8 +285,8 @@ static void test_etcd_options_are_parsed_and_stored(void) {
   const QfsEtcdConfig *etcd = &options->engine.etcd;
   g_autofree char *all = g_strdup_printf(
       "%s %s %s %s %s %s %s %s %s %d %u %u %u %u", etcd->prefix, etcd->cacert, etcd->cert,
-      etcd->user, etcd->password_file, etcd->chunks, etcd->chunks_region, etcd->chunks_cacert,
-      etcd->chunks_key_file, etcd->read_leases, etcd->stale_reads_ms, etcd->lease_s,
+      etcd->user, etcd->password_file, etcd->s3_url, etcd->s3_region, etcd->s3_cacert,
+      etcd->s3_key_file, etcd->read_leases, etcd->stale_reads_ms, etcd->lease_s,
       (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_GC_DELAY),
       (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_COMPACT));
   g_assert_cmpstr(all, ==, "/kv /a /b d /e s3+https://f/g/h i /j /k 1 1 2 3 4");
