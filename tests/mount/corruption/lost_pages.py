@@ -5,6 +5,9 @@ usage: lost_pages.py PROGRAM DIRECTORY LAYOUT DAMAGED OUTAGE FIRST_SEED SEEDS
 LAYOUT is NODES/REPLICAS, and DAMAGED the number of nodes that lose writes. The last node has no OUTAGE ("none"),
 "returns" after some appends, or is "gone" for good. While fewer disks are bad than there are replicas, every file
 must be right in the end, and no read may be wrong before. Otherwise a loss must be reported.
+
+A crash can follow a write of the daemon's own, such as a directory's times. If one node then loses its whole replica
+and another is gone, these two may have been that write's quorum, so the store rightly warns of a possible loss.
 """
 
 import collections
@@ -179,12 +182,17 @@ def main(program, top, layout, damaged, outage, first_seed, seeds):
         store.build()
         for seed in range(int(first_seed), int(first_seed) + int(seeds)):
             rand = random.Random(seed)
-            store.reset("new-killed" if seed % 3 == 0 else "new")
+            has_crashed = seed % 3 == 0
+            store.reset("new-killed" if has_crashed else "new")
             for number in range(1, int(damaged) + 1):
                 store.lose_writes(number, rand)
             first, last, status = store.play(outage)
             is_whole = last["wrong"] + last["failed"] == 0
             if int(damaged) + (outage == "gone") < store.replicas:
+                may_warn = has_crashed and outage == "gone" and "replica quarantined" in status
+                if may_warn and "files may be missing" in status:
+                    (store.mnt / ".quorumfs/status").write_text("seen")
+                    status = store.command("status", store.mnt).stdout
                 passed = is_whole and not first["wrong"] and status.startswith("HEALTHY")
             else:
                 passed = is_whole or not status.startswith("HEALTHY")
