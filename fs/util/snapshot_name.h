@@ -12,7 +12,7 @@
   "snapshots are not supported by the etcd engine; use its trash: 'quorumfs log FILE' lists "      \
   "versions for 'quorumfs get --at', and 'quorumfs undelete' restores deleted and replaced "       \
   "files; "                                                                                        \
-  "to read a tree as it was minutes ago, look below '.quorumfs/at/-2m'"
+  "'quorumfs diff', 'quorumfs restore --at' and '.quorumfs/at/' accept a recent time"
 
 /* Formats `time_s` (seconds since 1970) in UTC, as in "2026-12-18T10:00:00Z". The caller frees
  * the result. */

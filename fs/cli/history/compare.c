@@ -37,8 +37,71 @@ char *qfs_descriptor_path(int fd) {
 }
 
 int qfs_version_open(const QfsVersion *version) {
+  if (version->saved != NULL)
+    return fcntl(version->saved->spool, F_DUPFD_CLOEXEC, 0);
   g_autofree char *path = qfs_descriptor_path(version->fd);
   return open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+}
+
+gssize qfs_version_pread(const QfsVersion *version, int fd, void *bytes, gsize len, off_t at) {
+  if (version->saved == NULL)
+    return pread(fd, bytes, len, at);
+  const gsize left = (gsize)MAX(version->st.st_size - at, 0);
+  return pread(fd, bytes, MIN(len, left), version->saved->offset + at);
+}
+
+off_t qfs_version_lseek(const QfsVersion *version, int fd, off_t at, int data_or_hole) {
+  if (version->saved == NULL)
+    return lseek(fd, at, data_or_hole);
+  const off_t start = version->saved->offset, found = lseek(fd, start + at, data_or_hole);
+  if (found < 0)
+    return -1;
+  if (found - start < version->st.st_size || data_or_hole == SEEK_HOLE)
+    return MIN(found - start, version->st.st_size);
+  errno = ENXIO;
+  return -1;
+}
+
+/* Returns saved bytes as getxattr does. */
+static gssize give(GBytes *bytes, void *buffer, gsize size) {
+  gsize len;
+  gconstpointer data = g_bytes_get_data(bytes, &len);
+  if (size > 0 && len > size) {
+    errno = ERANGE;
+    return -1;
+  }
+  if (size > 0 && len > 0)
+    memcpy(buffer, data, len);
+  return (gssize)len;
+}
+
+gssize qfs_version_readlink(const QfsVersion *version, char *target, gsize size) {
+  if (version->saved == NULL)
+    return readlinkat(version->fd, "", target, size);
+  g_autoptr(GBytes) bytes =
+      g_bytes_new_static(version->saved->target, strlen(version->saved->target));
+  return give(bytes, target, size);
+}
+
+gssize qfs_version_listxattr(const QfsVersion *version, char *names, gsize size) {
+  if (version->saved != NULL)
+    return give(version->saved->xattr_names, names, size);
+  g_autofree char *path = qfs_descriptor_path(version->fd);
+  return listxattr(path, names, size);
+}
+
+gssize qfs_version_getxattr(const QfsVersion *version, const char *name, void *value, gsize size) {
+  if (version->saved == NULL) {
+    g_autofree char *path = qfs_descriptor_path(version->fd);
+    return getxattr(path, name, value, size);
+  }
+  const GPtrArray *values = version->saved->xattr_values;
+  const char *listed = g_bytes_get_data(version->saved->xattr_names, NULL);
+  for (guint i = 0; i < values->len; i++, listed += strlen(listed) + 1)
+    if (strcmp(listed, name) == 0)
+      return give(values->pdata[i], value, size);
+  errno = ENODATA;
+  return -1;
 }
 
 void qfs_version_clear(QfsVersion *version) {
@@ -62,15 +125,15 @@ gboolean qfs_version_is_database(const QfsVersion *version) {
     return FALSE;
   g_auto(CliFd) fd = qfs_version_open(version);
   char start[sizeof header] = "";
-  return fd < 0 || read(fd, start, sizeof start) < 0 || memcmp(start, header, sizeof header) == 0;
+  return fd < 0 || qfs_version_pread(version, fd, start, sizeof start, 0) < 0 ||
+         memcmp(start, header, sizeof header) == 0;
 }
 
 /* Reads an attribute into `value`, which is all zeros and stays terminated. Returns its length, or -1. */
 static gssize read_xattr(const QfsVersion *version, const char *name, char *value) {
   if (version->error != 0 || !(S_ISREG(version->st.st_mode) || S_ISDIR(version->st.st_mode)))
     return -1;
-  g_autofree char *path = qfs_descriptor_path(version->fd);
-  return getxattr(path, name, value, SMALL_XATTR_BYTES - 1);
+  return qfs_version_getxattr(version, name, value, SMALL_XATTR_BYTES - 1);
 }
 
 char *qfs_version_xattr(const QfsVersion *version, const char *name) {
@@ -97,8 +160,10 @@ gboolean qfs_deadline_has_passed(gint64 deadline_ms, gint64 skew_ms) {
 }
 
 /* Returns the first offset from `at` that may hold data. */
-static off_t skip_hole(int fd, off_t at, const struct stat *st) {
-  const off_t data = st->st_blocks * 512 < st->st_size ? lseek(fd, at, SEEK_DATA) : at;
+static off_t skip_hole(const QfsVersion *version, int fd, off_t at) {
+  const struct stat *st = &version->st;
+  const off_t data =
+      st->st_blocks * 512 < st->st_size ? qfs_version_lseek(version, fd, at, SEEK_DATA) : at;
   return data >= 0 ? data : errno == ENXIO ? st->st_size : at;
 }
 
@@ -106,10 +171,11 @@ static gboolean have_same_bytes(const QfsVersion *a, const QfsVersion *b) {
   g_auto(CliFd) fd_a = qfs_version_open(a), fd_b = qfs_version_open(b);
   g_autofree char *in_a = g_malloc(PIECE_BYTES), *in_b = g_malloc(PIECE_BYTES);
   for (off_t at = 0; fd_a >= 0 && fd_b >= 0;) {
-    const off_t data_a = skip_hole(fd_a, at, &a->st), data_b = skip_hole(fd_b, at, &b->st);
+    const off_t data_a = skip_hole(a, fd_a, at), data_b = skip_hole(b, fd_b, at);
     at = MIN(data_a, data_b);
-    const gssize len = pread(fd_a, in_a, PIECE_BYTES, at);
-    if (len <= 0 || pread(fd_b, in_b, (gsize)len, at) != len || memcmp(in_a, in_b, (gsize)len) != 0)
+    const gssize len = qfs_version_pread(a, fd_a, in_a, PIECE_BYTES, at);
+    if (len <= 0 || qfs_version_pread(b, fd_b, in_b, (gsize)len, at) != len ||
+        memcmp(in_a, in_b, (gsize)len) != 0)
       return len == 0;
     at += len;
   }
@@ -118,20 +184,20 @@ static gboolean have_same_bytes(const QfsVersion *a, const QfsVersion *b) {
 
 static gboolean have_same_target(const QfsVersion *a, const QfsVersion *b) {
   char of_a[PATH_MAX], of_b[PATH_MAX];
-  const gssize len = readlinkat(a->fd, "", of_a, sizeof of_a);
-  return len >= 0 && readlinkat(b->fd, "", of_b, sizeof of_b) == len &&
+  const gssize len = qfs_version_readlink(a, of_a, sizeof of_a);
+  return len >= 0 && qfs_version_readlink(b, of_b, sizeof of_b) == len &&
          memcmp(of_a, of_b, (gsize)len) == 0;
 }
 
-static gboolean have_same_xattrs(const char *a, const char *b) {
+static gboolean have_same_xattrs(const QfsVersion *a, const QfsVersion *b) {
   g_autofree char *names = g_malloc(XATTR_LIST_MAX), *of_a = g_malloc(XATTR_SIZE_MAX),
                   *of_b = g_malloc(XATTR_SIZE_MAX);
-  const gssize len = listxattr(a, names, XATTR_LIST_MAX);
-  if (len < 0 || listxattr(b, NULL, 0) != len)
+  const gssize len = qfs_version_listxattr(a, names, XATTR_LIST_MAX);
+  if (len < 0 || qfs_version_listxattr(b, NULL, 0) != len)
     return FALSE;
   for (const char *name = names; name < names + len; name += strlen(name) + 1) {
-    const gssize size = getxattr(a, name, of_a, XATTR_SIZE_MAX);
-    if (size < 0 || getxattr(b, name, of_b, XATTR_SIZE_MAX) != size ||
+    const gssize size = qfs_version_getxattr(a, name, of_a, XATTR_SIZE_MAX);
+    if (size < 0 || qfs_version_getxattr(b, name, of_b, XATTR_SIZE_MAX) != size ||
         memcmp(of_a, of_b, (gsize)size) != 0)
       return FALSE;
   }
@@ -143,9 +209,7 @@ static gboolean have_same_mode(const struct stat *x, const struct stat *y) {
 }
 
 gboolean qfs_version_has_same_owner_and_xattrs(const QfsVersion *a, const QfsVersion *b) {
-  g_autofree char *path_a = qfs_descriptor_path(a->fd), *path_b = qfs_descriptor_path(b->fd);
-  return a->st.st_uid == b->st.st_uid && a->st.st_gid == b->st.st_gid &&
-         have_same_xattrs(path_a, path_b);
+  return a->st.st_uid == b->st.st_uid && a->st.st_gid == b->st.st_gid && have_same_xattrs(a, b);
 }
 
 gboolean qfs_version_has_same_access(const QfsVersion *a, const QfsVersion *b) {
@@ -177,11 +241,11 @@ static gboolean is_same_directory(const QfsVersion *from, const QfsVersion *to) 
 }
 
 /* `acl` is a buffer of QFS_XATTR_VALUE_MAX bytes, which *out borrows. Returns FALSE on failure. */
-static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
-  struct stat st;
-  g_autofree char *path = qfs_descriptor_path(dir);
-  const gssize len = getxattr(path, QFS_XATTR_ACCESS_ACL, acl, QFS_XATTR_VALUE_MAX);
-  if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) || fstat(dir, &st) != 0)
+static gboolean read_protection(const QfsVersion *dir, char *acl, QfsProtection *out) {
+  struct stat st = dir->st;
+  const gssize len = qfs_version_getxattr(dir, QFS_XATTR_ACCESS_ACL, acl, QFS_XATTR_VALUE_MAX);
+  if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) ||
+      (dir->saved == NULL && fstat(dir->fd, &st) != 0))
     return FALSE;
   *out = (QfsProtection){st.st_uid, st.st_gid, st.st_mode, acl, (gsize)MAX(len, 0)};
   return TRUE;
@@ -190,16 +254,16 @@ static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
 gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *from) {
   g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
   QfsProtection now, before;
-  return read_protection(to->fd, acls, &now) &&
-         read_protection(from->fd, acls + QFS_XATTR_VALUE_MAX, &before) &&
+  return read_protection(to, acls, &now) &&
+         read_protection(from, acls + QFS_XATTR_VALUE_MAX, &before) &&
          qfs_is_same_user(now.uid, before.uid) && qfs_protection_grants_no_more(&now, &before);
 }
 
 gboolean qfs_directory_admits_no_more(const QfsVersion *to, const QfsVersion *from) {
   g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
   QfsProtection now, before;
-  return read_protection(to->fd, acls, &now) &&
-         read_protection(from->fd, acls + QFS_XATTR_VALUE_MAX, &before) &&
+  return read_protection(to, acls, &now) &&
+         read_protection(from, acls + QFS_XATTR_VALUE_MAX, &before) &&
          (qfs_is_same_user(now.uid, before.uid) || qfs_is_same_user(now.uid, geteuid())) &&
          qfs_protection_admits_no_more(&now, &before);
 }

@@ -10,11 +10,22 @@
 #include <glib.h>
 #include <sys/stat.h>
 
+/* A copy of a file, for a source that may vanish. */
+typedef struct {
+  struct stat st;
+  GBytes *xattr_names;     /* As listxattr returns them. */
+  GPtrArray *xattr_values; /* A GBytes for each name. */
+  char *target;            /* The target of a symbolic link. */
+  int spool; /* A borrowed descriptor with the data at `offset`, or -1 if that was not saved. */
+  off_t offset;
+} QfsSavedFile;
+
 /* A file that was looked up once. It is read through `fd`, whatever happens to its name. */
 typedef struct {
   int fd;    /* An owned O_PATH descriptor, or -1. */
   int error; /* 0 if `st` is valid, ENOENT if the file does not exist, or another errno value. */
   struct stat st;
+  const QfsSavedFile *saved; /* If not NULL, this borrowed copy is read instead of `fd`. */
 } QfsVersion;
 
 /* Looks up `key` below the directory `top` without following symbolic links. If `top` is -1, the
@@ -29,6 +40,12 @@ QfsVersion qfs_version_of(int fd);
 char *qfs_descriptor_path(int fd);
 /* Opens an existing directory or regular file for reading. On failure, returns -1 and sets errno. */
 int qfs_version_open(const QfsVersion *version);
+/* These functions act like the system calls, also on a saved version. `fd` comes from qfs_version_open. */
+gssize qfs_version_pread(const QfsVersion *version, int fd, void *bytes, gsize len, off_t at);
+off_t qfs_version_lseek(const QfsVersion *version, int fd, off_t at, int data_or_hole);
+gssize qfs_version_readlink(const QfsVersion *version, char *target, gsize size);
+gssize qfs_version_listxattr(const QfsVersion *version, char *names, gsize size);
+gssize qfs_version_getxattr(const QfsVersion *version, const char *name, void *value, gsize size);
 /* Closes the version's descriptor. */
 void qfs_version_clear(QfsVersion *version);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsVersion, qfs_version_clear)

@@ -27,17 +27,17 @@ static int unless_not_permitted(int error) {
 
 /* ---- Copying attributes ---- */
 
-static int copy_xattr(const char *from, const char *to, const char *name) {
+static int copy_xattr(const QfsVersion *from, const char *to, const char *name) {
   char value[XATTR_BYTES];
-  const gssize size = getxattr(from, name, value, sizeof value);
+  const gssize size = qfs_version_getxattr(from, name, value, sizeof value);
   return size < 0 ? errno
                   : unless_not_permitted(error_of(setxattr(to, name, value, (gsize)size, 0)));
 }
 
 /* Copies all extended attributes except the access ACL, and reports whether the source has one. */
-static int copy_xattrs(const char *from, const char *to, gboolean *out_has_acl) {
+static int copy_xattrs(const QfsVersion *from, const char *to, gboolean *out_has_acl) {
   char names[XATTR_BYTES];
-  const gssize len = listxattr(from, names, sizeof names);
+  const gssize len = qfs_version_listxattr(from, names, sizeof names);
   int error = error_of(len);
   for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1)
     if (strcmp(name, QFS_XATTR_ACCESS_ACL) == 0)
@@ -83,7 +83,7 @@ static int remove_acl(const char *path, const char *name) {
 
 /* `has_mode` is set if `to` already has the right owner and mode, and no ACL. */
 static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
-  g_autofree char *source = qfs_descriptor_path(from->fd), *path = qfs_descriptor_path(to);
+  g_autofree char *path = qfs_descriptor_path(to);
   mode_t mode = from->st.st_mode & 07777;
   int owner_error = has_mode ? 0 : remove_acl(path, QFS_XATTR_ACCESS_ACL);
   if (owner_error == 0 && S_ISDIR(from->st.st_mode))
@@ -91,7 +91,7 @@ static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
   if (owner_error == 0 && !has_mode)
     owner_error = give_owner(to, &from->st, &mode);
   gboolean has_acl = FALSE;
-  int error = qfs_is_copied(owner_error) ? copy_xattrs(source, path, &has_acl) : owner_error;
+  int error = qfs_is_copied(owner_error) ? copy_xattrs(from, path, &has_acl) : owner_error;
   /* Setting the ACL opens the file, so it follows the sticky bit. It is left out if the mode had to be
    * narrowed for another group. */
   if (error == 0 && has_acl && (mode & S_ISVTX) != 0)
@@ -99,7 +99,7 @@ static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
   if (has_acl && ((mode ^ from->st.st_mode) & S_IRWXG) != 0)
     mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
   else if (error == 0 && has_acl)
-    error = copy_xattr(source, path, QFS_XATTR_ACCESS_ACL);
+    error = copy_xattr(from, path, QFS_XATTR_ACCESS_ACL);
   if (error == 0 && !has_mode && !S_ISLNK(from->st.st_mode))
     error = error_of(chmod(path, mode));
   if (error == 0)
@@ -113,13 +113,14 @@ int qfs_copy_attributes(const QfsVersion *from, int to) {
 
 /* ---- Copying file data ---- */
 
-static int copy_range(int from, int to, off_t at, off_t end) {
+/* `fd` is the open `from`. */
+static int copy_range(const QfsVersion *from, int fd, off_t at, off_t end, int to, off_t offset) {
   g_autofree char *bytes = g_malloc((gsize)MIN(end - at, PIECE_BYTES));
   while (at < end) {
-    const gssize len = pread(from, bytes, (gsize)MIN(end - at, PIECE_BYTES), at);
+    const gssize len = qfs_version_pread(from, fd, bytes, (gsize)MIN(end - at, PIECE_BYTES), at);
     if (len <= 0)
       return len < 0 ? errno : EIO;
-    const gssize written = pwrite(to, bytes, (gsize)len, at);
+    const gssize written = pwrite(to, bytes, (gsize)len, offset + at);
     if (written < 0)
       return errno;
     at += written;
@@ -127,27 +128,29 @@ static int copy_range(int from, int to, off_t at, off_t end) {
   return 0;
 }
 
-/* Copies the data of a regular file, preserving its holes. */
-static int copy_bytes(int from, int to, const struct stat *st) {
+int qfs_copy_data(const QfsVersion *from, int to, off_t offset) {
+  const struct stat *st = &from->st;
+  g_auto(CliFd) fd = qfs_version_open(from);
+  if (fd < 0)
+    return errno;
   if (st->st_blocks * 512 >= st->st_size)
-    return copy_range(from, to, 0, st->st_size);
+    return copy_range(from, fd, 0, st->st_size, to, offset);
   for (off_t at = 0; at < st->st_size;) {
-    const off_t data = lseek(from, at, SEEK_DATA);
+    const off_t data = qfs_version_lseek(from, fd, at, SEEK_DATA);
     if (data < 0 && errno == ENXIO)
       break;
-    at = data >= 0 ? lseek(from, data, SEEK_HOLE) : data;
-    const int error = at < 0 ? errno : copy_range(from, to, data, at);
+    at = data >= 0 ? qfs_version_lseek(from, fd, data, SEEK_HOLE) : data;
+    const int error = at < 0 ? errno : copy_range(from, fd, data, at, to, offset);
     if (error != 0)
       return error;
   }
-  return error_of(ftruncate(to, st->st_size));
+  return error_of(ftruncate(to, offset + st->st_size));
 }
 
 /* ---- Creating each type of file ---- */
 
 static int fill(const QfsFileCopy *spec, int to) {
-  g_auto(CliFd) from = qfs_version_open(spec->from);
-  const int error = from >= 0 ? copy_bytes(from, to, &spec->from->st) : errno;
+  const int error = qfs_copy_data(spec->from, to, 0);
   if (error != 0 || spec->deadline_ms == 0)
     return error;
   g_autofree char *text = qfs_deadline_text(spec->deadline_ms);
@@ -156,8 +159,7 @@ static int fill(const QfsFileCopy *spec, int to) {
 
 /* The mode of such a file must not apply before the ACL that restricts it. */
 static gboolean may_have_acl(const QfsVersion *version) {
-  g_autofree char *path = qfs_descriptor_path(version->fd);
-  return getxattr(path, QFS_XATTR_ACCESS_ACL, NULL, 0) >= 0 || errno != ENODATA;
+  return qfs_version_getxattr(version, QFS_XATTR_ACCESS_ACL, NULL, 0) >= 0 || errno != ENODATA;
 }
 
 static int make_value(const QfsFileCopy *spec, struct stat *out_made) {
@@ -183,7 +185,7 @@ static int make_value(const QfsFileCopy *spec, struct stat *out_made) {
 
 static int make_symlink(const QfsFileCopy *spec) {
   char target[PATH_MAX + 1] = "";
-  return readlinkat(spec->from->fd, "", target, sizeof target - 1) < 0
+  return qfs_version_readlink(spec->from, target, sizeof target - 1) < 0
              ? errno
              : error_of(symlinkat(target, spec->to, spec->name));
 }

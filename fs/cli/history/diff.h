@@ -11,7 +11,7 @@
 #include "fs/cli/history/history.h"
 
 typedef struct {
-  guint64 id; /* The ID of a snapshot, or 0 for the current state. */
+  guint64 id; /* The ID of a snapshot or the number of a revision, or 0 for the current state. */
   int root;   /* A descriptor of its root directory. */
 } QfsDiffState;
 

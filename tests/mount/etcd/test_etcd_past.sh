@@ -88,11 +88,6 @@ is "$(cd "$leased" && getfattr -R -n user.quorumfs.expires app 2>/dev/null | gre
   "getfattr lists the keys that had a deadline"
 follow_guide "How long revisions last" >/dev/null
 is "$? $(grep -cE '^(compact|gc_delay)=1h' "$a/.quorumfs/config")" "0 2" "the guide raises the settings"
-for command in "diff 1m --" "restore --at 1m" "restore --at $revision"; do
-  # shellcheck disable=SC2086
-  fails_with 1 ".quorumfs/at/" "the refusal of ${command/$revision/rN} points to at/" "$QUORUMFS" $command "$a/app"
-done
-fails_with 2 ".quorumfs/at/" "so does that of get --at" "$QUORUMFS" get --at 1m "$a/app"
 "$QUORUMFS" config -q "$a" compact=0 && rm -r "$a/app" || exit 1
 
 # ---- two hosts write, rename and link ----

@@ -60,7 +60,7 @@ fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd
 has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" \
   "last-error says that a store in etcd keeps no snapshots"
 fails_with 2 "not supported" "listing named snapshots is refused for a store in etcd" ls "$a/.quorumfs/snapshots"
-for command in "snapshot list" "snapshot create x" "snapshot delete x" "diff 1h --" "restore --at 1h"; do
+for command in "snapshot list" "snapshot create x" "snapshot delete x" "diff monday --" "restore --at monday"; do
   # shellcheck disable=SC2086 # The command has several words.
   fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no snapshots" \
     "$QUORUMFS" $command "$a"

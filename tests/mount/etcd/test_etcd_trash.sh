@@ -53,7 +53,7 @@ passes "it has the replaced value" cmp "$work/large" "$b/replaced"
 "$QUORUMFS" restore -q --at previous "$b/replaced"
 is "$? $(cat "$b/replaced")" "0 oops" "the trash undoes that restore"
 
-for command in "snapshot list" "snapshot create monday" "diff 1h --" "restore --at 1h" "undelete --at 1h"; do
+for command in "snapshot list" "snapshot create monday" "diff monday --" "restore --at monday" "undelete --at 1h"; do
   # shellcheck disable=SC2086
   fails_with 1 "snapshots are not supported by the etcd engine; use its trash" \
     "$command names what works instead" "$QUORUMFS" $command "$b"

@@ -29,9 +29,10 @@ time=$(quiet_time) && mv app retired && mv staged app && rm -r removed && echo b
 q restore -q --at "$time" app/conf
 is "$? $(cat app/conf) $(q get --at previous app/conf 2>/dev/null)" "0 good bad" \
   "a time restores from its revision, and the trash keeps the replaced file"
-fails_with 1 ".quorumfs/at/" "a deleted tree does not return from a revision" q restore --at "$time" removed
 q restore -q --at "$time" removed/f
 is "$? $(cat removed/f)" "0 good" "a file returns with its parent"
+rm -r removed && q restore -q --at "$time" removed
+is "$? $(cat removed/f)" "0 good" "a deleted tree returns from a revision"
 offer_gives shared good "the offer for a hard link names the revision" 0 restore --at "$time" shared
 printf '%-31d\n' 7200 >"$work/clock"
 QFS_CLOCK="$work/clock" LD_PRELOAD="$(dirname "$QUORUMFS")/tests/lib/clockjump.so" \

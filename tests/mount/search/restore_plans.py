@@ -12,7 +12,7 @@ import re
 import shutil
 import stat
 
-from harness import QUORUMFS, Trial, counts, must, new_store, run, search, weighted
+from harness import ETCD_OPTIONS, QUORUMFS, Trial, counts, must, new_store, run, search, weighted
 from verdict import expect, require
 
 SIBLINGS = 300
@@ -24,7 +24,7 @@ OPEN_FLAGS = os.O_WRONLY | os.O_TRUNC, os.O_WRONLY | os.O_APPEND, os.O_RDWR, os.
 
 @contextlib.contextmanager
 def large_tree():
-    with new_store("snapshot_interval=1h", "tombstone_grace=0") as (mount,):
+    with new_store("compact=0" if ETCD_OPTIONS else "snapshot_interval=1h", "tombstone_grace=0") as (mount,):
         (mount.path / "large").mkdir()
         for number in range(SIBLINGS):
             (mount.path / "large" / str(number)).mkdir()
@@ -51,6 +51,7 @@ class Plans(Trial):
         super().__init__()
         self.root, self.large, self.small = root, root / "large", root / "large/small"
         self.descriptors, self.saved, self.may_walk = [], None, False
+        self.at = "saved"
 
     def choose(self, chance):
         def name():
@@ -110,7 +111,7 @@ class Plans(Trial):
         self.close_files()
         shutil.rmtree(self.small)
         (self.root / "outside").unlink(missing_ok=True)
-        for snapshot in (self.root / ".quorumfs/snapshots").iterdir():
+        for snapshot in () if ETCD_OPTIONS else (self.root / ".quorumfs/snapshots").iterdir():
             snapshot.rmdir()
 
     def close_files(self):
@@ -118,11 +119,17 @@ class Plans(Trial):
             os.close(self.descriptors.pop())
 
     def snapshot(self):
-        must(QUORUMFS, "snapshot", "create", "saved", self.root)
-        self.saved = describe(self.root / ".quorumfs/snapshots/saved/large/small")
+        if ETCD_OPTIONS:
+            self.at = os.readlink(self.root / ".quorumfs/at/-0s")
+        else:
+            must(QUORUMFS, "snapshot", "create", self.at, self.root)
+        self.saved = describe(
+            self.root / ".quorumfs" / ("at" if ETCD_OPTIONS else "snapshots") / self.at / "large/small"
+        )
 
     def collect(self):
-        must(QUORUMFS, "gc", self.root)
+        if not ETCD_OPTIONS:  # There, it would discard the old data of large files.
+            must(QUORUMFS, "gc", self.root)
 
     def write(self, name, size, byte):
         (self.small / name).write_bytes(bytes([byte]) * size)
@@ -180,7 +187,7 @@ class Plans(Trial):
     def plan(self, top):
         """Returns the status and the output of a dry run, and the number of its READDIR requests."""
         before = self.listings()
-        ended = run(QUORUMFS, "restore", "--dry-run", "--json", "--at", "saved", top)
+        ended = run(QUORUMFS, "restore", "--dry-run", "--json", "--at", self.at, top)
         result = json.loads(ended.stdout or ended.stderr)
         return (ended.returncode, result.get("code") or result), self.listings() - before
 
@@ -195,10 +202,10 @@ class Plans(Trial):
         self.close_files()
         (status, plan), _ = self.plan(self.small)
         if status == 0 and not plan["expiring"]:
-            must(QUORUMFS, "restore", "--at", "saved", self.large)
+            must(QUORUMFS, "restore", "--at", self.at, self.large)
             expect("the restored tree", describe(self.small), self.saved)
             counts.update(restores=1)
 
 
 if __name__ == "__main__":
-    search(Plans, "restore plans the same from the changed names as from a walk", histories=40)
+    search(Plans, "restore plans the same from the changed names as from a walk", histories=6 if ETCD_OPTIONS else 40)

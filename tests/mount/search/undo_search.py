@@ -62,7 +62,8 @@ REGRESSIONS = [
     "rm-a mv-d-old mkdir-d rm-r-d",
 ]
 
-# To save time, only this history tries `undelete` although nothing is missing, and `restore d` without a snapshot.
+# To save time, only this history tries `undelete` although nothing is missing, and `restore d` at a time
+# without a snapshot.
 ALL_COMMANDS = ("write-a",)
 
 
@@ -73,6 +74,7 @@ class Case:
     history: tuple
     commands: list
     trees: list = dataclasses.field(default_factory=list)
+    revisions: list = dataclasses.field(default_factory=list)  # Over etcd, the revision before each step.
 
     @property
     def needs_times(self):
@@ -158,7 +160,9 @@ def cases_for(history):
     if snapshots:
         step = timed.choose(range(snapshots[0], len(history)))
         others.add(f"restore d --at {'snapshot' if history[step - 1] == 'snapshot' else 'TIME'}-{step}")
-    elif history == ALL_COMMANDS:
+    elif ETCD_OPTIONS:  # Every state is a revision.
+        others.add(f"restore d --at revision-{timed.choose(range(len(history)))}")
+    if history == ALL_COMMANDS:
         others.add("restore d --at TIME-0")
     return cases + [Case(history, [command]) for command in sorted(others)]
 
@@ -211,7 +215,9 @@ def change(case, verb, path, *options):
     snapshots = Path("../.quorumfs/snapshots")
     result = quorumfs(verb, path, *options)
     after = look()
-    undo = [] if ETCD_OPTIONS else list(snapshots.glob("before-restore-*"))
+    taken = undo = [] if ETCD_OPTIONS else list(snapshots.glob("before-restore-*"))
+    if ETCD_OPTIONS and path == "d":  # A file that was renamed back is not in the trash.
+        undo = [Path("../.quorumfs/at", name) for name in re.findall(r"To undo this: .* --at (r\d+) ", result.stdout)]
     try:
         oracle.check_only_changed(before, after, top)
         if result.returncode != 0 and (verb == "restore" or offers_in(result)):
@@ -220,7 +226,7 @@ def change(case, verb, path, *options):
             if file.target is None and not file.is_alias and file.text != after[name].text:
                 require(file.text in kept_contents(name, undo), "lost the content that it replaced")
     finally:
-        for snapshot in undo:  # It would become a part of the other histories in this store.
+        for snapshot in taken:  # It would become a part of the other histories in this store.
             snapshot.rmdir()
     return result, after
 
@@ -287,6 +293,8 @@ def resolve(case, path, when, times):
     step = int(step)
     if kind == "snapshot":
         return when, [step]
+    if kind == "revision":
+        return case.revisions[step], [step]
     return times[step], [step] + [i for i in range(step) if case.history[i] in SNAPSHOTS][-1:]
 
 
@@ -320,6 +328,7 @@ def try_command(case, command, times):
     if result.returncode == 0:
         return "right"
     offers = offers_in(result)
+    require("revision" not in command, "refused a revision")
     # This store takes no snapshot unasked, so it cannot know that nothing changed between the last one and TIME.
     may_ask = offers and command == "restore d --at TIME-1"
     require(may_ask or command not in guide_commands(case.history), "refused a row of the guide")
@@ -378,6 +387,8 @@ def play(cases, mount):
             wait_for_automatic_snapshot(mount, step)
         for number, case in enumerate(cases):
             os.chdir(mount / str(number))
+            if any("revision" in command for command in case.commands):
+                case.revisions.append(os.readlink(mount / ".quorumfs/at/-0s"))
             OPERATIONS[case.history[step]]()
             case.trees.append(case.trees[-1] if name in SNAPSHOTS else look())
     return times
