@@ -18,6 +18,7 @@ QfsRequest *qfs_batch_request_new(GPtrArray *steps, QfsRequestDone done, gpointe
   QfsRequest *request = qfs_request_new(QFS_REQUEST_BATCH, first->key, done, user_data);
   g_ptr_array_set_free_func(steps, (GDestroyNotify)qfs_request_free);
   request->batch.steps = steps;
+  request->author = first->author;
   return request;
 }
 

@@ -2,6 +2,7 @@
  * whose deadline has passed (QFS_REMOVE_EXPIRED). No other file of rules compares a deadline with a
  * clock. */
 #include "cluster/rules/rules.h"
+#include "storage/record/author.h"
 
 static gboolean require_expirable(QfsTxn *txn, const QfsRecord *file) {
   if (file->kind != QFS_KIND_VALUE)
@@ -74,7 +75,8 @@ void qfs_rule_expire(QfsTxn *txn) {
   /* The tombstone directly follows the expired version. With the clock's timestamp, it would also
    * supersede a renewal in another store that `quorumfs copy` has yet to deliver. */
   const guint64 timestamp = MIN(file->timestamp, G_MAXUINT64 - 1) + 1;
-  const QfsRecord *tombstone = qfs_txn_put(txn, file, qfs_tombstone(txn, key, timestamp));
+  QfsRecord *tombstone = qfs_txn_put(txn, file, qfs_tombstone(txn, key, timestamp));
+  qfs_author_set(tombstone, (QfsAuthor){.kind = QFS_AUTHOR_EXPIRY});
   txn->skips_trash = TRUE;
   qfs_txn_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
   txn->events[0].is_expiry = TRUE;

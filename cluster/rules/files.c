@@ -1,6 +1,7 @@
 /* files.c - dispatches each request to its rule (the function that decides the request's
- * outcome), and contains the rule for GET. */
+ * outcome), gives the new versions their author, and contains the rule for GET. */
 #include "cluster/rules/rules.h"
+#include "storage/record/author.h"
 
 static void rule_get(QfsTxn *txn) {
   QfsName name;
@@ -14,6 +15,28 @@ static void rule_get(QfsTxn *txn) {
   qfs_txn_answer(txn, name.file, NULL);
   if (!qfs_record_exists(name.file))
     qfs_txn_refuse(txn, QFS_NOT_FOUND);
+}
+
+/* Returns TRUE if the write only maintains its file, which then keeps its author. Another author must
+ * also not decide the order of two versions, as it would if their timestamps and attributes were equal. */
+static gboolean keeps_author(const QfsRequest *request, const QfsTxnWrite *write) {
+  const QfsRecord *base = write->base, *record = write->record;
+  const gboolean keeps_timestamp = base != NULL && base->timestamp == record->timestamp;
+  if (request->author.kind == QFS_AUTHOR_UNKNOWN)
+    return keeps_timestamp || request->type == QFS_REQUEST_SETATTR;
+  return qfs_is_atime_update(request) ||
+         (keeps_timestamp && base->digest == record->digest &&
+          memcmp(&base->attr, &record->attr, sizeof base->attr) == 0);
+}
+
+static void set_authors(QfsTxn *txn) {
+  for (guint i = 0; i < txn->n_writes; i++) {
+    const QfsTxnWrite *write = &txn->writes[i];
+    if (keeps_author(txn->request, write))
+      qfs_author_keep(write->record, write->base);
+    else
+      qfs_author_set(write->record, txn->request->author);
+  }
 }
 
 void qfs_files_decide(QfsTxn *txn) {
@@ -32,6 +55,8 @@ void qfs_files_decide(QfsTxn *txn) {
     qfs_rule_import_link(txn);
   else if (type == QFS_REQUEST_REMOVE && (txn->request->flags.remove & QFS_REMOVE_EXPIRED))
     qfs_rule_expire(txn);
-  else
+  else {
     rules[type](txn);
+    set_authors(txn); /* The three rules above choose other authors than the requester. */
+  }
 }

@@ -1,9 +1,10 @@
 /* import.c - the rule that imports a version from another store (QFS_WRITE_IMPORT).
  *
- * The version keeps its timestamp and attributes. File numbers, link counts and chunk references
+ * The version keeps its timestamp, author and attributes. File numbers, link counts and chunk references
  * are local to a store, so this store assigns its own.
  */
 #include "cluster/rules/rules.h"
+#include "storage/record/author.h"
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
@@ -93,6 +94,7 @@ static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   record->attr = version->attr;
   record->attr.nlink = qfs_is_same_file(version, base) ? base->attr.nlink : 0;
   qfs_set_bytes(&record->xattrs, g_bytes_ref(version->xattrs));
+  qfs_author_set(record, qfs_author_of(version));
   /* Garbage collection measures a tombstone's age from its ctime, so restart that age on import. */
   if (!qfs_record_exists(version))
     record->attr.ctime_ns = MAX(version->attr.ctime_ns, txn->ops->wall_ns(txn));

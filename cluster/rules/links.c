@@ -5,6 +5,7 @@
  * and the file's link count always change in the same transaction.
  */
 #include "cluster/rules/rules.h"
+#include "storage/record/author.h"
 
 #include <string.h>
 
@@ -100,6 +101,8 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name) {
   if (stays && name->file->timestamp == G_MAXUINT64)
     return qfs_txn_refuse(txn, QFS_OVERFLOW);
   qfs_name_drop(txn, name, name->file->timestamp + (stays ? 1 : 0));
+  if (stays)
+    qfs_author_keep(txn->writes[txn->n_writes - 1].record, name->file);
   return TRUE;
 }
 
@@ -195,5 +198,6 @@ void qfs_rule_import_link(QfsTxn *txn) {
       !qfs_read_ancestors(txn, from.key, ancestors) || !qfs_name_drop_imported(txn, &to))
     return;
   add_name(txn, &from, &to, from.file->timestamp, txn->request->link.imported->timestamp);
+  qfs_author_set(txn->writes[txn->n_writes - 1].record, qfs_author_of(from.file));
   txn->events[0].directories = txn->n_events > 0 ? g_steal_pointer(&ancestors) : NULL;
 }

@@ -6,6 +6,7 @@
 #include "fs/util/log.h"
 #include "fs/util/ttl.h"
 #include "storage/record/acl.h"
+#include "storage/record/author.h"
 #include "storage/record/expiry.h"
 
 #include <errno.h>
@@ -210,6 +211,7 @@ QfsRequest *control_key_request_make(ControlKeyRequest *self, QfsEngine *engine,
   QfsRequest *request = qfs_request_new(types[self->verb], self->key, done, self);
   request->now_ns = now_ns;
   request->dates_directories = TRUE;
+  request->author = qfs_author_user(self->caller->uid, qfs_engine_is_multihost(engine));
   request->change.may =
       self->caller->uid != 0 || qfs_access_protects_files(self->dir) ? check_permission : NULL;
   if (self->verb == CONTROL_PUT) {

@@ -23,8 +23,9 @@ struct QfsCall {
   QfsCallRun before_error;
   uid_t uid;
   gid_t gid;
-  pid_t thread; /* ID of the calling thread, or 0 if it is in another PID namespace. */
-  mode_t umask; /* The caller's umask, for requests that create a file. */
+  QfsAuthor author; /* Of the call's changes. An internal call has none at first. */
+  pid_t thread;     /* ID of the calling thread, or 0 if it is in another PID namespace. */
+  mode_t umask;     /* The caller's umask, for requests that create a file. */
   /* TRUE if the call has submitted a change, so that kernel caches must be dropped if the call
    * was interrupted. */
   gboolean mutates;
@@ -186,6 +187,7 @@ struct QfsHandle {
   QfsHandleKind kind; /* The access mode; constant. */
   int flags;          /* The flags passed to open(2); constant. */
   pid_t thread;       /* The thread that opened the handle, or 0 if unknown. */
+  QfsAuthor opener;   /* The author of its deferred truncation and its write-backs; constant. */
   gboolean cached;    /* TRUE if reads and writes go through the page cache; constant. */
   gboolean truncates; /* TRUE for a write-only handle opened with O_TRUNC; constant. */
   /* TRUE from an open with O_RDWR and O_TRUNC until the handle's first use. During that time the

@@ -274,6 +274,7 @@ QfsCall *qfs_page_rescue_new_locked(QfsFs *fs, QfsInode *inode) {
   QfsCall *call = qfs_call_new_internal(fs, sizeof(Rescue));
   call->run = run_rescue;
   call->end = end_rescue;
+  call->author = inode->refused_author;
   call->inode = qfs_inode_ref_locked(inode);
   ((Rescue *)call)->ino = inode->ino;
   return inode->rescue = call;

@@ -3,6 +3,7 @@
 #include "storage/log/redo.h"
 
 #include "storage/os/side_file.h"
+#include "storage/record/author.h"
 #include "storage/record/checksum.h"
 
 #include <string.h>
@@ -144,7 +145,7 @@ void qfs_redo_delete(QfsRedo *redo) {
 
 gsize qfs_redo_record_size(const QfsRecord *record) {
   return FIXED_BYTES + strlen(record->key) + g_bytes_get_size(record->tail) +
-         g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
+         qfs_stored_xattrs_size(record) + g_bytes_get_size(record->spans);
 }
 
 static gsize records_size(const GPtrArray *records) {
@@ -220,7 +221,7 @@ static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record,
                             attr->nlink,
                             (guint32)strlen(record->key),
                             (guint32)(tail_len - repeated),
-                            (guint32)g_bytes_get_size(record->xattrs),
+                            (guint32)qfs_stored_xattrs_size(record),
                             (guint32)g_bytes_get_size(record->spans),
                             (guint32)repeated};
   for (guint i = 0; i < G_N_ELEMENTS(wide); i++)
@@ -232,7 +233,7 @@ static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record,
   if (tail_len > repeated)
     memcpy(out, tail + repeated, tail_len - repeated);
   set_last(redo, is_reference ? NULL : record);
-  return put_bytes(put_bytes(out + narrow[6], record->xattrs), record->spans);
+  return put_bytes(qfs_stored_xattrs_write(record, out + narrow[6]), record->spans);
 }
 
 static guint32 get_u32(const guint8 *from) {
@@ -347,11 +348,10 @@ static QfsRecord *get_record(const QfsRecord *last, const guint8 **from, const g
   record->digest = wide[11];
   record->number = wide[12];
   record->birth = wide[13];
-  GBytes **const parts[] = {&record->tail, &record->xattrs, &record->spans};
-  for (guint i = 0; i < G_N_ELEMENTS(parts); i++) {
-    g_bytes_unref(*parts[i]);
-    *parts[i] = take_bytes(from, narrow[6 + i]);
-  }
+  qfs_set_bytes(&record->tail, take_bytes(from, narrow[6]));
+  qfs_stored_xattrs_read(record, *from, narrow[7]);
+  *from += narrow[7];
+  qfs_set_bytes(&record->spans, take_bytes(from, narrow[8]));
   if (narrow[9] != 0)
     qfs_set_bytes(&record->tail, whole_tail(last, record->tail));
   return record;

@@ -206,7 +206,8 @@ static gboolean is_same_state(const QfsRecord *a, const QfsRecord *b) {
   return a->kind == b->kind && a->number == b->number && a->digest == b->digest &&
          a->tail_offset == b->tail_offset && qfs_object_equal(a->object, b->object) &&
          memcmp(&a->attr, &b->attr, sizeof a->attr) == 0 && g_bytes_equal(a->tail, b->tail) &&
-         g_bytes_equal(a->xattrs, b->xattrs) && g_bytes_equal(a->spans, b->spans);
+         g_bytes_equal(a->xattrs, b->xattrs) && g_bytes_equal(a->spans, b->spans) &&
+         memcmp(&a->authors, &b->authors, sizeof a->authors) == 0;
 }
 
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {

@@ -120,6 +120,21 @@ typedef struct {
  * coordinator records the loss, and a repair then removes the placeholder. */
 #define QFS_POSSIBLE_LOSS_KEY "/salvage/loss"
 
+/* These numbers are stored on disk and must never change. */
+typedef enum { QFS_AUTHOR_UNKNOWN = 0, QFS_AUTHOR_USER = 1, QFS_AUTHOR_EXPIRY = 2 } QfsAuthorKind;
+
+typedef struct {
+  QfsAuthorKind kind;
+  guint32 uid;
+  GQuark host; /* The name of the user's host in a multi-host store, and otherwise 0. */
+} QfsAuthor;
+
+/* Use the functions of author.h to read and change these fields. */
+typedef struct {
+  guint32 timestamp_hash;
+  QfsAuthor author, remover;
+} QfsAuthors;
+
 typedef struct {
   gatomicrefcount refs;
   /* TRUE if this record only takes the place of a corrupt row (qfs_record_new_placeholder). */
@@ -143,6 +158,7 @@ typedef struct {
    * keeps `birth`. Version comparison ignores it. */
   guint64 birth;
   QfsKind kind;
+  QfsAuthors authors;
   QfsAttr attr;
   QfsObjectId object;
   union { /* These fields share a column, since a directory has no data. */

@@ -70,6 +70,14 @@ const guint8 *qfs_xattrs_find(GBytes *list, const char *name, gsize *out_len) {
   return entry.value;
 }
 
+gsize qfs_xattrs_place(const guint8 *list, gsize len, const char *name) {
+  if (len == 0)
+    return 0;
+  Reader in = {list, list + len};
+  Entry entry;
+  return (gsize)((seek(&in, name, &entry) ? entry.start : in.at) - list);
+}
+
 static void append(GByteArray *out, const char *name, const void *value, gsize len) {
   guint8 name_len = (guint8)strlen(name);
   guint32 value_len = GUINT32_TO_BE((guint32)len);

@@ -27,6 +27,8 @@
 #define QFS_XATTR_MISSING "!missing"
 /* The hidden attribute that says when a private directory was opened (opening.h). */
 #define QFS_XATTR_OPENED "!opened"
+/* The hidden attribute that stores a version's author. It is not in a record's `xattrs` (author.h). */
+#define QFS_XATTR_AUTHOR "!who"
 #define QFS_XATTR_ACCESS_ACL "system.posix_acl_access"
 
 typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
@@ -34,6 +36,8 @@ typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
 /* Returns the value of attribute `name`, or NULL if it is not set. The result points into
  * `list`, which may be NULL. */
 const guint8 *qfs_xattrs_find(GBytes *list, const char *name, gsize *out_len);
+/* Returns the offset at which the entry of `name` is or would be, in a list of `len` bytes. */
+gsize qfs_xattrs_place(const guint8 *list, gsize len, const char *name);
 /* Stores in *out a new list in which attribute `name` is set to `value`, or removed if `value`
  * is NULL. Returns 0 on success, EEXIST or ENODATA as setxattr(2) and removexattr(2) do, or
  * ENOSPC if the list would exceed a size limit. */

@@ -70,9 +70,9 @@ static void keep(QfsRecovery *r, const QfsTxnWrite *write) {
   g_free(entry->key);
   entry->key = qfs_history_key(write->record->key, write->record->birth);
   if (write->is_put)
-    qfs_trash_entry_mark_replaced(entry, write->record->attr.ctime_ns);
+    qfs_trash_entry_mark_replaced(entry, write->record, write->record->attr.ctime_ns);
   else
-    qfs_trash_entry_mark(entry, 0, write->record->attr.ctime_ns);
+    qfs_trash_entry_mark(entry, write->record, 0, write->record->attr.ctime_ns);
   /* After a degraded start, the version may come from an out-of-sync node, and its chunks may have
    * been collected. The trash then only records that the file was lost. */
   const gboolean is_intact =

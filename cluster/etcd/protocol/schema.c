@@ -1,6 +1,7 @@
 /* schema.c - builds and parses the store's etcd keys, and encodes and decodes records. */
 #include "cluster/etcd/protocol/schema.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "storage/record/author.h"
 
 #include <string.h>
 
@@ -98,7 +99,11 @@ static guint64 digest_of(GBytes *bytes) {
 GBytes *etcd_record_encode(const QfsRecord *record) {
   GByteArray *out = g_byte_array_sized_new(128);
   NUMBERS(WRITE)
-  etcd_write_bytes(out, record->xattrs);
+  const gsize xattrs_len = qfs_stored_xattrs_size(record);
+  guint8 *stored = g_malloc(MAX(xattrs_len, 1));
+  qfs_stored_xattrs_write(record, stored);
+  g_autoptr(GBytes) xattrs = g_bytes_new_take(stored, xattrs_len);
+  etcd_write_bytes(out, xattrs);
   etcd_write_bytes(out, record->spans);
   etcd_write_number(out, etcd_has_separate_tail(record));
   if (etcd_has_separate_tail(record))
@@ -114,7 +119,8 @@ QfsRecord *etcd_record_decode(const char *key, GBytes *value, GBytes *tail, gint
   g_autoptr(QfsRecord) record = qfs_record_new(key);
   record->seq = (guint64)revision;
   NUMBERS(READ)
-  qfs_set_bytes(&record->xattrs, etcd_read_bytes(&in));
+  g_autoptr(GBytes) xattrs = etcd_read_bytes(&in);
+  qfs_stored_xattrs_read(record, g_bytes_get_data(xattrs, NULL), g_bytes_get_size(xattrs));
   qfs_set_bytes(&record->spans, etcd_read_bytes(&in));
   const gboolean is_separate = etcd_read_number(&in) != 0;
   if (!is_separate)

@@ -173,7 +173,7 @@ static gboolean check_members(const Reader *reader, json_t *line) {
   static const char *const known[] = {
       "key",          "value", "mode",    "timestamp", "command", "key_base64",
       "value_base64", "type",  "expires", "ttl",       "delete",  "if_timestamp",
-      "version",      "at",    "dry_run", "top_mode",  NULL};
+      "version",      "at",    "dry_run", "top_mode",  "author",  NULL};
   for (void *at = json_object_iter(line); at != NULL; at = json_object_iter_next(line, at))
     if (!g_strv_contains(known, json_object_iter_key(at)))
       return REFUSE(reader, "unknown member \"%.100s\"", json_object_iter_key(at));

@@ -5,6 +5,7 @@
  */
 #include "storage/sqlite/pages/disk_use.h"
 
+#include "storage/record/author.h"
 #include "storage/sqlite/pages/page_checksum.h"
 
 #include <dirent.h>
@@ -34,7 +35,7 @@ guint64 qfs_disk_use_of_record(const QfsRecord *record) {
                            ? record->compressed_bytes
                            : record->attr.size - MIN(record->attr.size, record->tail_offset);
   return RECORD_INDEX_BYTES + KEY_INDEXES * key +
-         row_disk_bytes(RECORD_ROW_BYTES + key + g_bytes_get_size(record->xattrs) +
+         row_disk_bytes(RECORD_ROW_BYTES + key + qfs_stored_xattrs_size(record) +
                         g_bytes_get_size(record->spans) + MIN(tail, qfs_record_stored(record)));
 }
 

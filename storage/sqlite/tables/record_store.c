@@ -11,6 +11,7 @@
  */
 #include "storage/sqlite/tables/record_store.h"
 #include "storage/os/page_time.h"
+#include "storage/record/author.h"
 #include "storage/record/compression.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/tables/row.h"
@@ -184,8 +185,10 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
   out_stored->seq = qfs_column_u64(cursor, 5);
   out_stored->kind = (int)QFS_ROW_KIND(MAX(sqlite3_column_int(cursor, 2), 0));
   out_stored->value_bytes = out_stored->kind == QFS_KIND_VALUE ? qfs_attr_stored(&attr) : 0;
-  if (out_stored->kind != QFS_KIND_TOMBSTONE)
-    out_stored->value_bytes += qfs_column_u64(cursor, 6);
+  const guint8 *xattrs = sqlite3_column_blob(cursor, 6);
+  if (out_stored->kind != QFS_KIND_TOMBSTONE && xattrs != NULL)
+    out_stored->value_bytes +=
+        qfs_stored_xattrs_net_size(xattrs, (gsize)sqlite3_column_bytes(cursor, 6));
   return TRUE;
 }
 

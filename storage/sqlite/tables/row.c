@@ -8,6 +8,7 @@
  */
 #include "storage/sqlite/tables/row.h"
 
+#include "storage/record/author.h"
 #include "storage/record/checksum.h"
 #include "storage/record/compression.h"
 #include "storage/sqlite/tables/bad_row.h"
@@ -53,6 +54,17 @@ void qfs_row_bind_key(sqlite3_stmt *statement, int first, const char *key) {
   sqlite3_bind_text(statement, first + 1, name, -1, SQLITE_STATIC);
 }
 
+static void bind_xattrs(sqlite3_stmt *statement, int parameter, const QfsRecord *record) {
+  const gsize len = qfs_stored_xattrs_size(record);
+  if (len == g_bytes_get_size(record->xattrs)) {
+    qfs_bind_bytes(statement, parameter, record->xattrs);
+    return;
+  }
+  guint8 *stored = g_malloc(len);
+  qfs_stored_xattrs_write(record, stored);
+  sqlite3_bind_blob64(statement, parameter, stored, len, g_free);
+}
+
 guint64 qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record,
                      gboolean compresses) {
   const QfsAttr *attr = &record->attr;
@@ -84,7 +96,7 @@ guint64 qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record
   qfs_bind_u64(statement, first + COLUMN_TAIL_OFFSET, record->tail_offset);
   qfs_bind_u64(statement, first + COLUMN_CHECKSUM, checksum);
   qfs_bind_u64(statement, first + COLUMN_HEAD_CHECKSUM, qfs_record_head_checksum(record, checksum));
-  qfs_bind_bytes(statement, first + COLUMN_XATTRS, record->xattrs);
+  bind_xattrs(statement, first + COLUMN_XATTRS, record);
   qfs_bind_bytes(statement, first + COLUMN_SPANS, record->spans);
   if (frame != NULL)
     sqlite3_bind_blob64(statement, first + COLUMN_DATA, g_bytes_get_data(frame, NULL),
@@ -154,7 +166,9 @@ static QfsRecord *read_columns(sqlite3_stmt *row, gboolean with_tail) {
   record->object.placement = qfs_column_u64(row, COLUMN_OBJECT_PLACEMENT);
   record->object.unique = qfs_column_u64(row, COLUMN_OBJECT_UNIQUE);
   record->tail_offset = qfs_column_u64(row, COLUMN_TAIL_OFFSET);
-  read_bytes(row, COLUMN_XATTRS, &record->xattrs);
+  const guint8 *xattrs = sqlite3_column_blob(row, COLUMN_XATTRS);
+  qfs_stored_xattrs_read(record, xattrs,
+                         xattrs != NULL ? (gsize)sqlite3_column_bytes(row, COLUMN_XATTRS) : 0);
   read_bytes(row, COLUMN_SPANS, &record->spans);
   if (with_tail && (kind & QFS_ROW_COMPRESSED))
     read_compressed_tail(row, record);
