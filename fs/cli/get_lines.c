@@ -1,6 +1,8 @@
 /* get_lines.c - writes the JSON line of a key, without holding a large value in memory. */
+#include "fs/cli/common/author.h"
 #include "fs/cli/get_many.h"
 #include "storage/record/decimal.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -104,6 +106,20 @@ void cli_get_line_add(CliGetLine *line, const char *data, gsize len, GString *ou
     append_base64(line, data, len, out);
 }
 
+/* Returns the borrowed JSON of an author. It is formatted once, because most keys share a few authors. */
+static const char *author_json(const QfsAuthorText *author) {
+  static GHashTable *formatted;
+  if (formatted == NULL)
+    formatted = g_hash_table_new(qfs_str_hash, g_str_equal);
+  char *text = g_hash_table_lookup(formatted, author->text);
+  if (text == NULL) {
+    g_autoptr(json_t) json = cli_author_json(author->text);
+    text = json_is_null(json) ? g_strdup("null") : g_strchomp(qfs_json_text(json, FALSE));
+    g_hash_table_insert(formatted, g_strdup(author->text), text);
+  }
+  return text;
+}
+
 void cli_get_line_end(CliGetLine *line, GString *out) {
   const QfsScanFrame *file = &line->file;
   if (!file->is_text)
@@ -123,5 +139,7 @@ void cli_get_line_end(CliGetLine *line, GString *out) {
     g_string_append(out, "\",\"expires\":\"");
     g_string_append(out, expires);
   }
-  g_string_append(out, "\"}\n");
+  g_string_append(out, "\",\"author\":");
+  g_string_append(out, author_json(&file->author));
+  g_string_append(out, "}\n");
 }

@@ -6,6 +6,7 @@
 #include "fs/control/events.h"
 #include "fs/util/printable.h"
 #include "fs/util/snapshot_name.h"
+#include "storage/record/author.h"
 #include "storage/record/decimal.h"
 
 #include <errno.h>
@@ -17,22 +18,31 @@
 /* The length of the longest escape sequence, \0ooo. */
 #define ESCAPE_BYTES_MAX 5
 
-struct QfsEvents {
-  QfsEventsWake wake;
-  gpointer user_data;
+/* The latest lines of a file. */
+typedef struct {
   gsize bytes_max;
-  guint64 id; /* See QfsEventsPosition. */
-  GMutex lock;
-  char *ring; /* Byte N of the file is ring[N % bytes_max]. NULL until the first line is added. */
+  char *bytes; /* Byte N of the file is bytes[N % bytes_max]. NULL until the first line is added. */
   guint64 start; /* File offset of the oldest retained line. */
   guint64 size;
   guint64 lines;   /* Number of lines added. */
   guint64 dropped; /* Number of discarded lines, all of which precede `start`. */
-  GQueue waiting;  /* Readers that are polling and have a token. */
+} Ring;
+
+struct QfsEvents {
+  QfsEventsWake wake;
+  gpointer user_data;
+  guint64 id; /* See QfsEventsPosition. */
+  GMutex lock;
+  /* The same lines without and with their authors. Those make a line longer, and a reader may seek, so
+   * one ring cannot serve both forms. The second is kept only once it has had a reader. */
+  Ring plain, detailed;
+  gboolean keeps_details;
+  GQueue waiting; /* Readers that are polling and have a token. */
 };
 
 struct QfsEventsReader {
   QfsEvents *events;
+  const Ring *ring; /* The form of the lines that it reads. */
   /* Value that is added, modulo 2^64, to the offset of a read to get the offset in the event
    * log. The two offsets differ once the reader has skipped discarded lines. */
   guint64 shift;
@@ -163,43 +173,43 @@ static GString *line_of(const QfsChange *change, const QfsEventsPlace *to,
 
 /* ---- the ring ---- */
 
-static void copy_in_locked(QfsEvents *events, const char *text, gsize len) {
-  gsize at = events->size % events->bytes_max, first = MIN(len, events->bytes_max - at);
-  memcpy(events->ring + at, text, first);
-  memcpy(events->ring, text + first, len - first);
+static void copy_in_locked(Ring *ring, const char *text, gsize len) {
+  gsize at = ring->size % ring->bytes_max, first = MIN(len, ring->bytes_max - at);
+  memcpy(ring->bytes + at, text, first);
+  memcpy(ring->bytes, text + first, len - first);
 }
 
-static void copy_out_locked(const QfsEvents *events, guint64 from, char *out, gsize len) {
-  gsize at = from % events->bytes_max, first = MIN(len, events->bytes_max - at);
-  memcpy(out, events->ring + at, first);
-  memcpy(out + first, events->ring, len - first);
+static void copy_out_locked(const Ring *ring, guint64 from, char *out, gsize len) {
+  gsize at = from % ring->bytes_max, first = MIN(len, ring->bytes_max - at);
+  memcpy(out, ring->bytes + at, first);
+  memcpy(out + first, ring->bytes, len - first);
 }
 
 /* Returns the offset after the retained line that starts at `offset`. */
-static guint64 next_line_locked(const QfsEvents *events, guint64 offset) {
-  const gsize at = offset % events->bytes_max, first = events->bytes_max - at;
-  const char *end = memchr(events->ring + at, '\n', first);
+static guint64 next_line_locked(const Ring *ring, guint64 offset) {
+  const gsize at = offset % ring->bytes_max, first = ring->bytes_max - at;
+  const char *end = memchr(ring->bytes + at, '\n', first);
   if (end != NULL)
-    return offset + (gsize)(end - (events->ring + at)) + 1;
-  end = memchr(events->ring, '\n', at);
-  return offset + first + (gsize)(end - events->ring) + 1;
+    return offset + (gsize)(end - (ring->bytes + at)) + 1;
+  end = memchr(ring->bytes, '\n', at);
+  return offset + first + (gsize)(end - ring->bytes) + 1;
 }
 
-static void drop_oldest_locked(QfsEvents *events) {
-  events->start = next_line_locked(events, events->start);
-  events->dropped++;
+static void drop_oldest_locked(Ring *ring) {
+  ring->start = next_line_locked(ring, ring->start);
+  ring->dropped++;
 }
 
-static guint64 count_lines_locked(const QfsEvents *events, guint64 from, guint64 to) {
+static guint64 count_lines_locked(const Ring *ring, guint64 from, guint64 to) {
   guint64 n = 0;
   for (guint64 i = from; i < to; i++)
-    n += events->ring[i % events->bytes_max] == '\n';
+    n += ring->bytes[i % ring->bytes_max] == '\n';
   return n;
 }
 
 QfsEvents *qfs_events_new(gsize bytes_max, QfsEventsWake wake, gpointer user_data) {
   QfsEvents *events = g_new0(QfsEvents, 1);
-  events->bytes_max = bytes_max;
+  events->plain.bytes_max = bytes_max;
   events->id = (guint64)g_random_int() << 32 | g_random_int() | 1;
   events->wake = wake;
   events->user_data = user_data;
@@ -213,7 +223,8 @@ void qfs_events_free(QfsEvents *events) {
     return;
   g_assert(g_queue_is_empty(&events->waiting));
   g_mutex_clear(&events->lock);
-  g_free(events->ring);
+  g_free(events->plain.bytes);
+  g_free(events->detailed.bytes);
   g_free(events);
 }
 
@@ -235,18 +246,31 @@ void qfs_events_add(QfsEvents *events, const QfsChange *change) {
                     &(QfsEventsPlace){.path = change->old_key});
 }
 
-/* Appends `line` to the ring, wakes all polling readers and frees `line`. */
-static void add_line(QfsEvents *events, GString *line) {
-  g_assert(line->len <= events->bytes_max);
+static void append_locked(Ring *ring, const GString *line) {
+  g_assert(line->len <= ring->bytes_max);
+  if (ring->bytes == NULL)
+    ring->bytes = g_malloc(ring->bytes_max);
+  while (ring->size + line->len - ring->start > ring->bytes_max)
+    drop_oldest_locked(ring);
+  copy_in_locked(ring, line->str, line->len);
+  ring->size += line->len;
+  ring->lines++;
+}
+
+static GString *add_author(GString *line, QfsAuthor author) {
+  if (author.kind != QFS_AUTHOR_USER)
+    return line;
+  line->str[line->len - 1] = QFS_EVENTS_AUTHOR;
+  return g_string_append_c(g_string_append(line, qfs_author_text(author).text), '\n');
+}
+
+/* Appends `line` to the rings, wakes all polling readers and frees `line`. */
+static void add_line(QfsEvents *events, GString *line, QfsAuthor author) {
   GSList *woken = NULL;
   g_mutex_lock(&events->lock);
-  if (events->ring == NULL)
-    events->ring = g_malloc(events->bytes_max);
-  while (events->size + line->len - events->start > events->bytes_max)
-    drop_oldest_locked(events);
-  copy_in_locked(events, line->str, line->len);
-  events->size += line->len;
-  events->lines++;
+  append_locked(&events->plain, line);
+  if (events->keeps_details)
+    append_locked(&events->detailed, add_author(line, author));
   for (gpointer token = take_waiting_locked(events); token != NULL;
        token = take_waiting_locked(events))
     woken = g_slist_prepend(woken, token);
@@ -259,16 +283,16 @@ static void add_line(QfsEvents *events, GString *line) {
 
 void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const QfsEventsPlace *to,
                        const QfsEventsPlace *from) {
-  add_line(events, line_of(change, to, from));
+  add_line(events, line_of(change, to, from), qfs_author_of(change->record));
 }
 
 void qfs_events_add_missed(QfsEvents *events) {
-  add_line(events, append_lost(g_string_new(NULL), 0));
+  add_line(events, append_lost(g_string_new(NULL), 0), (QfsAuthor){0});
 }
 
 guint64 qfs_events_size(QfsEvents *events) {
   g_mutex_lock(&events->lock);
-  guint64 size = events->size;
+  guint64 size = events->plain.size;
   g_mutex_unlock(&events->lock);
   return size;
 }
@@ -278,7 +302,18 @@ guint64 qfs_events_size(QfsEvents *events) {
 QfsEventsReader *qfs_events_open(QfsEvents *events) {
   QfsEventsReader *reader = g_new0(QfsEventsReader, 1);
   reader->events = events;
+  reader->ring = &events->plain;
   reader->link.data = reader;
+  return reader;
+}
+
+QfsEventsReader *qfs_events_open_at_end(QfsEvents *events) {
+  QfsEventsReader *reader = qfs_events_open(events);
+  g_mutex_lock(&events->lock);
+  reader->shift = reader->end = events->plain.size;
+  reader->seen = events->plain.lines;
+  reader->has_start = TRUE;
+  g_mutex_unlock(&events->lock);
   return reader;
 }
 
@@ -300,12 +335,12 @@ void qfs_events_close(QfsEventsReader *reader) {
 }
 
 /* Returns the offset after the first `lines` lines, which must lie in the retained range. */
-static guint64 offset_after_locked(const QfsEvents *events, guint64 lines) {
-  if (lines == events->lines)
-    return events->size;
-  guint64 offset = events->start;
-  for (guint64 i = events->dropped; i < lines; i++)
-    offset = next_line_locked(events, offset);
+static guint64 offset_after_locked(const Ring *ring, guint64 lines) {
+  if (lines == ring->lines)
+    return ring->size;
+  guint64 offset = ring->start;
+  for (guint64 i = ring->dropped; i < lines; i++)
+    offset = next_line_locked(ring, offset);
   return offset;
 }
 
@@ -313,14 +348,21 @@ int qfs_events_start_at(QfsEventsReader *reader, QfsEventsPosition *position) {
   QfsEvents *events = reader->events;
   int error = 0;
   g_mutex_lock(&events->lock);
+  if (!events->keeps_details) {
+    events->detailed = events->plain;
+    events->detailed.bytes = g_memdup2(events->plain.bytes, events->plain.bytes_max);
+    events->keeps_details = TRUE;
+  }
+  const Ring *ring = &events->detailed;
   if (position->log == 0)
-    *position = (QfsEventsPosition){events->id, events->lines};
-  if (position->log != events->id || position->lines > events->lines) {
+    *position = (QfsEventsPosition){events->id, ring->lines};
+  if (position->log != events->id || position->lines > ring->lines) {
     error = ESTALE;
-  } else if (position->lines < events->dropped) {
+  } else if (position->lines < ring->dropped) {
     error = ENODATA;
   } else {
-    reader->shift = reader->end = offset_after_locked(events, position->lines);
+    reader->shift = reader->end = offset_after_locked(ring, position->lines);
+    reader->ring = ring;
     reader->seen = position->lines;
     reader->within = FALSE;
     reader->has_start = TRUE;
@@ -333,14 +375,14 @@ int qfs_events_start_at(QfsEventsReader *reader, QfsEventsPosition *position) {
 /* Handles a sequential reader whose data at `offset` has been discarded. Prepares the line "TIME
  * 0 lost N", which reports the missed events, and moves the reader to the oldest retained line. */
 static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
-  const QfsEvents *events = reader->events;
+  const Ring *ring = reader->ring;
   g_free(reader->gap);
   GString *gap = g_string_new(reader->within ? "\n" : "");
-  reader->gap = g_string_free(append_lost(gap, events->dropped - reader->seen), FALSE);
+  reader->gap = g_string_free(append_lost(gap, ring->dropped - reader->seen), FALSE);
   reader->gap_at = offset;
-  reader->shift = events->start - (offset + strlen(reader->gap));
-  reader->end = events->start;
-  reader->seen = events->dropped;
+  reader->shift = ring->start - (offset + strlen(reader->gap));
+  reader->end = ring->start;
+  reader->seen = ring->dropped;
   reader->within = FALSE;
 }
 
@@ -355,19 +397,19 @@ static GBytes *read_gap(const QfsEventsReader *reader, guint64 offset, gsize siz
 }
 
 static GBytes *read_locked(QfsEventsReader *reader, guint64 from, gsize size) {
-  const QfsEvents *events = reader->events;
-  gsize len = from < events->size ? MIN(size, events->size - from) : 0;
+  const Ring *ring = reader->ring;
+  gsize len = from < ring->size ? MIN(size, ring->size - from) : 0;
   char *text = g_malloc(MAX(len, 1));
   if (len > 0)
-    copy_out_locked(events, from, text, len);
+    copy_out_locked(ring, from, text, len);
   if (from != reader->end) {
-    guint64 known = MIN(from, events->size);
-    reader->seen = events->dropped + count_lines_locked(events, events->start, known);
-    reader->within = known > events->start && events->ring[(known - 1) % events->bytes_max] != '\n';
+    guint64 known = MIN(from, ring->size);
+    reader->seen = ring->dropped + count_lines_locked(ring, ring->start, known);
+    reader->within = known > ring->start && ring->bytes[(known - 1) % ring->bytes_max] != '\n';
   }
   for (gsize i = 0; i < len; i++) {
     reader->seen += text[i] == '\n';
-    if (text[i] == QFS_EVENTS_EXPIRED && !reader->has_start)
+    if (text[i] == QFS_EVENTS_EXPIRED && ring == &reader->events->plain)
       text[i] = ' ';
   }
   if (len > 0)
@@ -380,11 +422,12 @@ int qfs_events_read(QfsEventsReader *reader, guint64 offset, gsize size, GBytes 
   QfsEvents *events = reader->events;
   int error = 0;
   g_mutex_lock(&events->lock);
+  const Ring *ring = reader->ring;
   GBytes *data = read_gap(reader, offset, size);
   guint64 from = offset + reader->shift;
-  if (data == NULL && from < events->start && offset == 0 && !reader->has_start) {
-    from = reader->shift = events->start;
-  } else if (data == NULL && from < events->start) {
+  if (data == NULL && from < ring->start && offset == 0 && !reader->has_start) {
+    from = reader->shift = ring->start;
+  } else if (data == NULL && from < ring->start) {
     if (from == reader->end) {
       make_gap_locked(reader, offset);
       data = read_gap(reader, offset, size);
@@ -404,7 +447,7 @@ gboolean qfs_events_poll(QfsEventsReader *reader, gpointer token) {
   QfsEvents *events = reader->events;
   g_mutex_lock(&events->lock);
   gpointer previous = take_token_locked(reader);
-  gboolean readable = reader->end < events->size;
+  gboolean readable = reader->end < reader->ring->size;
   if (!readable && token != NULL) {
     reader->token = token;
     g_queue_push_tail_link(&events->waiting, &reader->link);

@@ -11,7 +11,8 @@
  * qfs_events_escape so that they contain no newline. The root is written as ".".
  *
  * For a reader that has called qfs_events_start_at, the space after `delete` is QFS_EVENTS_EXPIRED if
- * the key has expired. Other readers see no difference, so scripts that parse the file keep working.
+ * the key has expired. If a user has made the change, the line ends with QFS_EVENTS_AUTHOR and a
+ * QfsAuthorText. Other readers see no difference, so scripts that parse the file keep working.
  *
  * A change whose path is too long or is not completely known is lost. Its line names a path at or
  * below which the change lies, or two such paths for a rename or link:
@@ -41,12 +42,14 @@
 #include <sys/ioctl.h>
 
 #define QFS_EVENTS_BYTES_MAX (1u << 20)
-#define QFS_EVENTS_EXPIRED '\v' /* In a key, this character would be escaped. */
+/* In a key, these characters would be escaped. */
+#define QFS_EVENTS_EXPIRED '\v'
+#define QFS_EVENTS_AUTHOR '\f'
 /* The longest path that is reported, in bytes after escaping. Every path that a system call accepts
  * fits, even if each of its bytes is escaped. */
 #define QFS_EVENTS_PATH_MAX (20u << 10)
-/* The longest line in bytes: two paths, the time, the timestamp and the type. */
-#define QFS_EVENTS_LINE_MAX (2 * QFS_EVENTS_PATH_MAX + 128)
+/* The longest line in bytes: two paths, the time, the timestamp, the type and the author. */
+#define QFS_EVENTS_LINE_MAX (2 * QFS_EVENTS_PATH_MAX + 256)
 
 /* The location of a change, both as an internal key and as a user-visible path. */
 typedef struct {
@@ -95,6 +98,8 @@ guint64 qfs_events_size(QfsEvents *events);
 
 /* Creates a reader, which the caller frees with qfs_events_close. */
 QfsEventsReader *qfs_events_open(QfsEvents *events);
+/* Likewise, but offset 0 of the reader is the end of the log. */
+QfsEventsReader *qfs_events_open_at_end(QfsEvents *events);
 /* Frees a reader. If the reader is polling, its token is handed back through the wake callback.
  * Accepts NULL. */
 void qfs_events_close(QfsEventsReader *reader);

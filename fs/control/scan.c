@@ -149,7 +149,8 @@ static QfsScanFrame frame_of(const QfsRecord *file) {
   return (QfsScanFrame){.type = QFS_SCAN_FILE,
                         .mode = qfs_acl_mode_without(file->xattrs, file->attr.mode),
                         .timestamp = file->timestamp,
-                        .deadline_ms = qfs_expiry_of(file)};
+                        .deadline_ms = qfs_expiry_of(file),
+                        .author = qfs_author_text(qfs_author_of(file))};
 }
 
 /* Has no early exit, so that the compiler can test all bytes at once. */

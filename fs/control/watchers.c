@@ -100,8 +100,7 @@ QfsWatcher *qfs_watchers_join(QfsWatchers *watchers, const QfsCaller *caller) {
     watcher = g_new0(QfsWatcher, 1);
     watcher->watchers = watchers;
     watcher->log = log;
-    watcher->reader = qfs_events_open(watcher->log->events);
-    qfs_events_start_at(watcher->reader, &(QfsEventsPosition){0});
+    watcher->reader = qfs_events_open_at_end(watcher->log->events);
     watcher->log->readers++;
     watchers->count++;
   }

@@ -16,7 +16,8 @@
  */
 #pragma once
 
-#include <glib.h>
+#include "storage/record/author.h"
+
 #include <sys/ioctl.h>
 
 typedef struct {
@@ -26,3 +27,5 @@ typedef struct {
 } QfsReadVersion;
 
 #define QFS_IOCTL_READ_VERSION _IOR('q', 1, QfsReadVersion)
+/* Reports the author of that version, with the same errors. */
+#define QFS_IOCTL_READ_AUTHOR _IOR('q', 4, QfsAuthorText)

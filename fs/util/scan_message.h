@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include <glib.h>
+#include "storage/record/author.h"
 
 #define QFS_SCAN_REQUEST_MAX (8u << 20)
 
@@ -48,4 +48,5 @@ typedef struct {
   guint32 continues; /* A QFS_SCAN_DATA follows. */
   guint64 timestamp;
   gint64 deadline_ms;
+  QfsAuthorText author;
 } QfsScanFrame;

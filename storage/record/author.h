@@ -33,7 +33,7 @@ void qfs_remover_set(QfsRecord *entry, const QfsRecord *successor);
 /* "UID", "UID@HOST", QFS_AUTHOR_EXPIRY_TEXT, or empty for an unknown author. A host's name has only
  * ASCII letters, digits, '.', '-' and '_'. The daemon passes authors to commands in this form. */
 typedef struct {
-  char text[12 + QFS_AUTHOR_HOST_MAX];
+  char text[16 + QFS_AUTHOR_HOST_MAX];
 } QfsAuthorText;
 QfsAuthorText qfs_author_text(QfsAuthor author);
 

@@ -66,11 +66,11 @@ def part_lines():
     check(dump.keys, ["B", "a", "a/x", "a.b", "empty", "lease", "link", "second"], "parents come first, in byte order")
     check((dump.status, dump.codes), (0, ["warning"]), "a special file is skipped with a warning")
     single = json.loads(run("get", "--json", "t/lease").stdout)
-    expected = '{"key":"lease","value":"held","mode":"0644","timestamp":"%(timestamp)s","expires":"%(expires)s"}'
-    check(
-        dump.text.split(b"\n")[5].decode(), expected % single, "a line has the timestamp and deadline of a single get"
-    )
-    rest = {key: {n: v for n, v in line.items() if n not in ("key", "timestamp")} for key, line in dump.by_key.items()}
+    expected = '{"key":"lease","value":"held","mode":"0644","timestamp":"%(timestamp)s","expires":"%(expires)s",'
+    expected = expected % single + '"author":%s}' % json.dumps(single["author"], separators=(",", ":"))
+    check(dump.text.split(b"\n")[5].decode(), expected, "a line has the timestamp, deadline and author of a single get")
+    common = "key", "timestamp", "author"
+    rest = {key: {n: v for n, v in line.items() if n not in common} for key, line in dump.by_key.items()}
     check(rest["empty"], {"type": "directory", "mode": "1777"}, "a directory keeps only its sticky bit")
     check(rest["link"], {"type": "symlink", "value": "a"}, "a link in the tree is not followed")
     check(

@@ -12,18 +12,18 @@ import sys
 
 PROGRAM, MOUNT, WORK, ETCD_OPTIONS = sys.argv[1:]
 NAMES_OF_TYPE = {
-    "string": """action at change code command created deleted endpoint engine error from health key message mode
+    "string": """action at change code command created deleted endpoint engine error from health host key message mode
         mount_command mountpoint name new_key old_path outcome partition path path_uri source state store summary text
-        timestamp to token undo unit value value_base64 version""",
+        timestamp to token undo unit user value value_base64 version""",
     "time": "data_loss_since expires time",
     "integer": """acknowledged automatic_snapshots bytes copied corrupt_rows db_bytes deletes deletions directories
         disk_bytes disk_free_bytes expired_keys failed gets keys leased_keys lost lost_files lost_rows named_snapshots
         number pid purged_tombstones puts quota_bytes reclaimed_chunks refused renames repaired_rows replicas restored
-        size size_max_bytes superseded timed_out trash_bytes unchanged value_bytes write_quorum""",
+        size size_max_bytes superseded timed_out trash_bytes uid unchanged value_bytes write_quorum""",
     "boolean": "damaged directory dry_run exists expired in_sync is_undo quorum readable replaced this",
     "strings": "added changed expiring kept names remedies removed sidecars skipped",
     "objects": "changes choices entries hosts members node nodes renamed snapshots versions",
-    "object": "history settings",
+    "object": "author deleted_by history settings",
 }
 HAS_TYPE = {
     "string": lambda value: type(value) is str,
@@ -78,7 +78,7 @@ def check(line, *members):
 
 def keys():
     check("put key value --ttl 1h", "outcome timestamp")
-    check("get key", "value timestamp version expires")
+    check("get key", "value timestamp version expires", each("author", "uid user? host?"))
     check("put key value --if-timestamp 1", "code timestamp")
     check("delete --dry-run key", "dry_run outcome exists")
     check("delete key", "outcome timestamp")
@@ -91,7 +91,7 @@ def many_keys():
     check("txn . check many/a 1 delete many/b", "code key timestamp")
     shell(f'"$0" get --json --recursive many >{WORK}/lines')
     with open(f"{WORK}/lines") as lines:
-        verify("a line of a tree", json.loads(next(lines)), "key value mode timestamp")
+        verify("a line of a tree", json.loads(next(lines)), "key value mode timestamp author?")
     check(f"import imported {WORK}/lines", "keys directories expired_keys leased_keys superseded")
 
 
@@ -105,18 +105,19 @@ def watch():
         with subprocess.Popen(["sh", "-c", changes, PROGRAM, f"{WORK}/seen"]):
             for member in "new_key", "expired":
                 event = next(event for event in map(json.loads, watcher.stdout) if member in event)
-                verify(f"an event with {member}", event, f"command token time timestamp change key {member}")
+                verify(f"an event with {member}", event, f"command token time timestamp change key author? {member}")
             os.mkdir(f"{WORK}/seen")
         watcher.terminate()
 
 
 def trash():
     shell('"$0" put file old; "$0" put file new')
-    check("get --at previous file", "value at")
-    check("log file", each("versions", "time size change at source"))
+    check("get --at previous file", "value at author?")
+    check("log file", each("versions", "time size change at source author?"))
     check("restore --at previous file", "at undo? added changed removed renamed expiring kept failed")
     shell('"$0" put tree/file x; "$0" put tree/lease x --ttl 1h; rm -r tree')
-    check("undelete --list tree", each("entries", "path at deleted directory size? replaced exists readable"))
+    entry = "path at deleted deleted_by? directory size? replaced exists readable"
+    check("undelete --list tree", each("entries", entry))
     result = check("undelete tree", "at? deleted restored failed added skipped expiring sidecars")
     report("the time of a deletion is an RFC 3339 string", not HAS_TYPE["time"](result["deleted"]) and result)
     shell(r"mkdir two; echo x | tee two/{a,b}$'\377'; rm two/a*; rm two/b*")

@@ -134,7 +134,8 @@ within 60 grep -q 'gone' "$work/all"
 has "$(cat "$work/all")" "put elsewhere" "watch of the mount reports changes anywhere in it"
 is "$(grep -c elsewhere "$work/json")" 0 "watch of a directory omits changes outside it"
 is "$(grep -v marker "$work/json" |
-  sed 's/"command":"watch","token":"[0-9a-f]*-[0-9]*","time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' | tail -3)" \
+  sed 's/"command":"watch","token":"[0-9a-f]*-[0-9]*","time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' |
+  sed 's/,"author":{"uid":'"$(id -u)"',[^}]*}}$/}/' | tail -3)" \
   "$(printf '%s\n' '{T,"change":"put","key":"d/k"}' '{T,"change":"put","key":"d/x�y","key_uri":"d/x%FFy"}' \
     '{T,"change":"rename","key":"d/k","new_key":"gone"}')" "watch --json prints one object per change"
 is "$(cat "$work/all.err" "$work/json.err")" "" "watch prints no error"

@@ -2,6 +2,7 @@
  * file must drop only whole lines and notify readers that fall behind. The feed must deliver
  * each change once and in order. */
 #include "fs/control/events.h"
+#include "storage/record/author.h"
 
 #include <errno.h>
 #include <string.h>
@@ -76,6 +77,24 @@ static void test_a_path_that_is_too_long_is_lost(void) {
         T "0 lost 1\t.\n" T "0 lost 1\tsrc\ta/b\\t\n" T "0 lost 1\ta/b\\t\tnew\n" T
           "0 lost 1\ttop\n");
   qfs_events_close(reader);
+  qfs_events_free(events);
+}
+
+static void test_only_a_reader_with_a_position_gets_details(void) {
+  set_up();
+  QfsEvents *events = qfs_events_new(1000, on_wake, NULL);
+  QfsEventsReader *plain = qfs_events_open_at_end(events), *detailed = qfs_events_open(events);
+  g_assert_cmpint(qfs_events_start_at(detailed, &(QfsEventsPosition){0}), ==, 0);
+  g_autoptr(QfsRecord) record = qfs_record_new_tombstone("k", 5);
+  qfs_author_set(record, (QfsAuthor){QFS_AUTHOR_USER, 7, g_quark_from_string("web")});
+  qfs_events_add(events, &(QfsChange){.kind = QFS_CHANGE_DELETE, .record = record});
+  qfs_author_set(record, (QfsAuthor){.kind = QFS_AUTHOR_EXPIRY});
+  qfs_events_add(events,
+                 &(QfsChange){.kind = QFS_CHANGE_DELETE, .record = record, .is_expiry = TRUE});
+  reads(plain, 0, 1000, T "5 delete k\n" T "5 delete k\n");
+  reads(detailed, 0, 1000, T "5 delete k\f7@web\n" T "5 delete\vk\n");
+  qfs_events_close(plain);
+  qfs_events_close(detailed);
   qfs_events_free(events);
 }
 
@@ -254,6 +273,8 @@ int main(int argc, char **argv) {
   g_test_add_func("/fs/events/a-change-is-one-line", test_a_change_is_one_line);
   g_test_add_func("/fs/events/a-path-that-is-too-long-is-lost",
                   test_a_path_that_is_too_long_is_lost);
+  g_test_add_func("/events/only-a-reader-with-a-position-gets-details",
+                  test_only_a_reader_with_a_position_gets_details);
   g_test_add_func("/fs/events/escaping-round-trips", test_escaping_round_trips);
   g_test_add_func("/fs/events/oldest-lines-are-dropped", test_oldest_lines_are_dropped);
   g_test_add_func("/fs/events/slow-reader-is-notified-of-lost-events",

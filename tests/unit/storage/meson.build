@@ -1,5 +1,5 @@
 names = [
-  'chunk_file', 'compression', 'file_watch', 'hash', 'hostile', 'missing', 'record', 'replica', 'replica_fault',
+  'author', 'chunk_file', 'compression', 'file_watch', 'hash', 'hostile', 'missing', 'record', 'replica', 'replica_fault',
   'replica_file', 'replica_parts', 'salvage', 'shm', 'shrink', 'spans', 'tree', 'write_buffer']
 foreach name : names
   unit_programs += {name: executable('test_' + name, 'test_' + name + '.c', dependencies: storage_dep)}
