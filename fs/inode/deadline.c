@@ -1,6 +1,7 @@
 /* deadline.c - limits the kernel's caching of files that expire. See deadline.h. */
 #include "fs/inode/deadline.h"
 #include "fs/fuse/notify.h"
+#include "fs/fuse/sharing.h"
 #include "fs/inode/path.h"
 #include "storage/record/expiry.h"
 
@@ -48,8 +49,8 @@ void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms) {
   if (deadline_ms == 0 || (before_ms != 0 && before_ms <= deadline_ms) || inode->nlookup == 0 ||
       !inode->named)
     return;
-  /* A multi-host store caches few entries. The kernel retries only once, so ESTALE must be rare. */
-  if (!fs->is_multihost || g_get_monotonic_time() < inode->multihost.entry_until_us)
+  /* The kernel retries only once, so ESTALE must be rare. */
+  if (fs->sharing->may_have_entry_locked(inode))
     inode->entry_outlives_deadline = TRUE;
   qfs_paths_drop_entry_locked(fs, inode->key, TRUE);
   qfs_notify_attr(fs->notify, inode->ino);

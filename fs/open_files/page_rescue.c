@@ -60,7 +60,7 @@ static void request_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  const gboolean was_outdated = request->status == QFS_STALE && !fs->sharing->cache_stays_current &&
+  const gboolean was_outdated = request->status == QFS_STALE && fs->sharing->has_unseen_writers &&
                                 qfs_record_exists(request->record) && qfs_call_may_retry(call);
   if (was_outdated) {
     qfs_refused_pages_note_version_locked(inode, request->record);
@@ -83,7 +83,7 @@ static void write_pages_locked(Rescue *op) {
   request->flags.write = QFS_WRITE_KEEP_SIZE | QFS_WRITE_KEEP_SETID;
   request->write.data = g_steal_pointer(&op->pages);
   request->write.offset = op->offset;
-  if (!op->call.fs->sharing->cache_stays_current) {
+  if (op->call.fs->sharing->has_unseen_writers) {
     request->flags.write |= QFS_WRITE_IF_TIMESTAMP;
     request->write.if_timestamp = inode->record->timestamp;
   }
@@ -98,7 +98,7 @@ static void record_missing_locked(Rescue *op) {
        qfs_refused_pages_find_locked(inode, QFS_PAGE_MISSING, range.lo, G_MAXUINT64, &range);
        range.lo = range.hi + 1)
     g_array_append_val(request->setattr.missing, range);
-  if (!op->call.fs->sharing->cache_stays_current)
+  if (op->call.fs->sharing->has_unseen_writers)
     request->setattr.if_timestamp = inode->record->timestamp;
   qfs_call_submit_mutation_locked(&op->call, inode, request, request_done);
 }

@@ -18,5 +18,5 @@ struct QfsOpsState {
 /* Before Linux 6.6, which has version 7.39 of the protocol, a direct reader cannot be mapped with
  * MAP_SHARED. Only the writers that need direct readers most cause them there. */
 static inline gboolean qfs_fs_avoids_direct_readers(const QfsFs *fs) {
-  return fs->protocol_minor < 39 && fs->sharing->cache_stays_current;
+  return fs->protocol_minor < 39 && !fs->sharing->writers_bypass_cache;
 }

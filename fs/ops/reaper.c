@@ -24,7 +24,6 @@
 #define PAUSE_MAX_MS 500
 /* A host takes over if no other has deleted an expired file for this time, plus its own delay. */
 #define STANDBY_MS (PAUSE_MAX_MS + 100)
-#define HOST_DELAY_MAX_MS 200
 
 struct QfsReaper {
   QfsFs *fs;
@@ -284,7 +283,7 @@ QfsReaper *qfs_reaper_new(QfsFs *fs) {
   QfsReaper *reaper = g_new0(QfsReaper, 1);
   reaper->fs = fs;
   /* With different delays, one host usually starts first and the others stand by. */
-  reaper->delay_ms = fs->is_multihost ? g_random_int_range(0, HOST_DELAY_MAX_MS) : 0;
+  reaper->delay_ms = g_random_int_range(0, fs->sharing->expiry_delay_max_ms + 1);
   reaper->recheck_us = NEVER;
   g_mutex_init(&reaper->lock);
   g_cond_init(&reaper->wake);
