@@ -1,5 +1,6 @@
 /* engine.c - defines the engines' GError domain and frees QfsEngineStatus structures. */
 #include "cluster/engine.h"
+#include "cluster/engine_status.h"
 
 GQuark qfs_engine_error_quark(void) {
   return g_quark_from_static_string("qfs-engine-error");

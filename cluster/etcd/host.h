@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "cluster/engine.h"
+#include "cluster/engine_status.h"
 #include "cluster/etcd/protocol/env.h"
 
 /* The interval at which etcd_host_tick must be called. */

@@ -1,6 +1,7 @@
 /* config.c - the file .quorumfs/config, which lists and changes the store's settings. */
 #include "fs/control/control_private.h"
 
+#include "cluster/engine_status.h"
 #include "fs/control/status/setting_effects.h"
 #include "fs/daemon/options.h"
 #include "fs/util/errno_map.h"

@@ -1,5 +1,6 @@
 /* history.c - the parts of `status` and `status.json` that describe automatic and named
  * snapshots. */
+#include "cluster/engine_status.h"
 #include "fs/control/control_private.h"
 #include "fs/control/status/format.h"
 #include "fs/util/printable.h"

@@ -1,6 +1,7 @@
 /* key_request.c - parses the request for one key, and turns it into a request for the engine. */
 #include "fs/control/key_request.h"
 
+#include "cluster/engine_status.h"
 #include "fs/util/errno_map.h"
 #include "fs/util/failure.h"
 #include "fs/util/log.h"

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cluster/engine.h"
+#include "cluster/engine_status.h"
 
 typedef struct {
   gsize offset;       /* Offset of the counter in QfsEngineCounters. */

@@ -1,5 +1,6 @@
 /* statfs.c - computes the capacity and the free space of a store. */
 #include "fs/ops/statfs.h"
+#include "cluster/engine_status.h"
 
 #define ETCD_FILE_BYTES 1024 /* Approximate space that a small file takes in etcd. */
 /* Capacity reported for an S3 object store, which has no known size. */

@@ -1,6 +1,7 @@
 /* failure.c - builds explanations of failed requests from the status of the engine. */
 #include "fs/util/failure.h"
 
+#include "cluster/engine_status.h"
 #include "fs/util/errno_map.h"
 
 #include <errno.h>

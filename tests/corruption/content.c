@@ -1,6 +1,7 @@
 /* content.c - writes the files of the corruption test and checks them; see content.h. */
 #include "tests/corruption/content.h"
 
+#include "cluster/engine_status.h"
 #include "storage/record/xattrs.h"
 
 #include <errno.h>

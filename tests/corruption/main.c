@@ -14,6 +14,7 @@
  * the timing of threads, so --keep preserves the built stores for an exact repetition. The output
  * is TAP.
  */
+#include "cluster/engine_status.h"
 #include "tests/corruption/content.h"
 #include "tests/corruption/damage.h"
 #include "tests/corruption/replicas.h"

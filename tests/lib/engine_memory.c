@@ -1,6 +1,7 @@
 /* engine_memory.c - implements the in-memory test engine that engine_memory.h describes. */
 #include "tests/lib/engine_memory.h"
 
+#include "cluster/engine_status.h"
 #include "tests/lib/kv_table.h"
 
 typedef struct {

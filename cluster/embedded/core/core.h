@@ -15,6 +15,7 @@
 #include "cluster/embedded/core/config.h"
 #include "cluster/embedded/core/listeners.h"
 #include "cluster/embedded/core/types.h"
+#include "cluster/engine_status.h"
 #include "cluster/hybrid_clock.h"
 
 /* Formats one line and passes it to the environment's log. */

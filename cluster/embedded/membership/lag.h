@@ -4,6 +4,7 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
+#include "cluster/engine_status.h"
 
 /* Records, for each unavailable node, which keys of a completed write the node has missed. `hashes`
  * are those of the keys, and `acked` are the nodes that have stored the write. */

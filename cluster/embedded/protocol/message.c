@@ -1,6 +1,6 @@
 /* message.c - allocates, copies and frees the messages between the coordinator and its nodes. */
 #include "cluster/embedded/protocol/message.h"
-#include "cluster/engine.h"
+#include "cluster/engine_status.h"
 
 /* The size that is assumed for a message without rows. It is a constant instead of a sizeof,
  * because estimates of disk space use it too, and must not depend on the layout of the struct. */

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
+#include "cluster/engine_status.h"
 
 /* Starts the catch-up or rebuild of a node. Does nothing if there is no trusted node to copy
  * from. */

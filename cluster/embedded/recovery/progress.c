@@ -1,5 +1,6 @@
 /* progress.c - estimates the progress of a catch-up. See progress.h. */
 #include "cluster/embedded/recovery/progress.h"
+#include "cluster/engine_status.h"
 
 /* Cost of reading a chunk relative to a record: a page of 16 chunks takes as long as a page of
  * 256 records. */

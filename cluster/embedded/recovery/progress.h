@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "cluster/engine.h"
+#include "cluster/engine_status.h"
 
 typedef struct {
   /* Number of source nodes, and number of sources that have reported their row counts. */

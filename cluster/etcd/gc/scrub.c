@@ -1,5 +1,6 @@
 /* scrub.c - checks the entries, the files and the blobs of a store against each other. */
 #include "cluster/etcd/gc/scrub.h"
+#include "cluster/engine_status.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/protocol/trash_row.h"
 #include "cluster/etcd/values/blobs.h"

@@ -5,6 +5,7 @@
  * while it polls or runs a callback of the engine's user. Any thread can therefore read the live
  * status without waiting for the network or for one of the user's locks.
  */
+#include "cluster/engine_status.h"
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/runtime/open_store.h"
 #include "cluster/etcd_module.h"

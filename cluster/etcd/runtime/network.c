@@ -3,6 +3,7 @@
 #include "cluster/etcd/protocol/owner.h"
 #include "storage/record/record.h"
 
+#include "cluster/engine_status.h"
 #include "cluster/etcd/host.h"
 
 #include <string.h>

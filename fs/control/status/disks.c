@@ -1,6 +1,7 @@
 /* disks.c - groups the nodes by disk and computes how many disks may fail. See disks.h. */
 #include "fs/control/status/disks.h"
 
+#include "cluster/engine_status.h"
 #include "fs/control/status/verdict.h"
 
 #include <stdlib.h>

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "cluster/engine_status.h"
 #include "fs/control/status/verdict.h"
 
 /* Returns the health verdict of a store in etcd; status->multihost must not be NULL. Free the

@@ -1,6 +1,7 @@
 /* setting_effects.c - the cost of a change of the settings. See setting_effects.h. */
 #include "fs/control/status/setting_effects.h"
 
+#include "cluster/engine_status.h"
 #include "fs/control/status/format.h"
 
 #define SMALL_WRITE_BYTES 4096

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "cluster/engine.h"
+#include "cluster/engine_status.h"
 
 typedef enum {
   /* Every node is in sync and nothing needs attention. Nodes that share a disk do not lower the

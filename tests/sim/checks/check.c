@@ -3,6 +3,7 @@
 #include "check.h"
 
 #include "cluster/embedded/protocol/placement.h"
+#include "cluster/engine_status.h"
 #include "cluster/hybrid_clock.h"
 #include "tests/sim/workloads/content.h"
 #include "tests/sim/workloads/snapshots.h"

@@ -1,6 +1,7 @@
 /* quota.c - scenarios in which the hosts write more than etcd's quota can hold. */
 #include "operator.h"
 
+#include "cluster/engine_status.h"
 #include "tests/sim/scenarios/harness.h"
 
 #define QUOTA_BYTES (16 << 20)

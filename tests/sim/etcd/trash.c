@@ -1,6 +1,7 @@
 /* trash.c - scenarios for the trash of the etcd engine. check_hosts.c checks it in the random runs. */
 #include "operator.h"
 
+#include "cluster/engine_status.h"
 #include "storage/record/history_key.h"
 #include "tests/sim/scenarios/harness.h"
 

@@ -2,6 +2,7 @@
  * again. */
 #include "faults_private.h"
 
+#include "cluster/engine_status.h"
 #include "tests/sim/checks/check.h"
 
 /* Interval at which broken nodes are checked and restarted. */

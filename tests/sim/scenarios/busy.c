@@ -14,6 +14,7 @@
  *   BUSY_EXCEPT             the path of known_failures.txt, whose scenarios are then left out
  */
 #include "busy_store.h"
+#include "cluster/engine_status.h"
 
 #define FILES 1800
 #define SPARSE_FILES 12

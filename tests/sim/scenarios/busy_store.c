@@ -1,5 +1,6 @@
 /* busy_store.c - the clients, the model and the slow disks of a store that never rests. */
 #include "busy_store.h"
+#include "cluster/engine_status.h"
 #include "storage/record/expiry.h"
 
 #define MS 1000

@@ -1,5 +1,6 @@
 /* catchup.c - tests the catch-up of returning nodes, and listings while a node lags
  * (catchup.c, cluster/embedded/requests/list.c). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 #include <string.h>

@@ -2,6 +2,7 @@
  * (object.c, cluster/embedded/gc/chunk_gc.c). */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/pending_work.h"
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 #include <string.h>

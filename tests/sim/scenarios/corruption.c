@@ -1,5 +1,6 @@
 /* corruption.c - tests how reads, writes, catch-up and garbage collection deal with corrupt
  * rows (repair.c, cluster/embedded/gc/tombstone_gc.c). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 static gboolean is_purged(Harness *harness, gconstpointer key) {

@@ -1,5 +1,6 @@
 /* history.c - tests the contents of snapshots, the data that they retain, and their expiry
  * (cluster/embedded/history). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 #include "tests/lib/kv_table.h"
 

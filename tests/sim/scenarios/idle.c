@@ -2,6 +2,7 @@
  * (cluster/embedded/membership/idle.c). Durable data must stay available whichever minority of
  * nodes is missing. A key with a write that was not yet durable must never return an older
  * version. */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 #define N_KEYS 20

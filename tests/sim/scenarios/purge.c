@@ -1,5 +1,6 @@
 /* purge.c - tests the removal of tombstones and stray rows when delayed or duplicate
  * requests arrive afterwards (cluster/embedded/gc/tombstone_gc.c, strays.c, node_rpc.c). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 static gboolean is_purged(Harness *harness, gconstpointer key) {

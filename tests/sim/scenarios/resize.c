@@ -1,5 +1,6 @@
 /* resize.c - tests changes of the number of nodes or replicas while a node is
  * unavailable or has a bad disk (resize.c, rebalance.c, recovery.c, catchup.c). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 static gboolean has_3_nodes(Harness *harness, gconstpointer unused) {

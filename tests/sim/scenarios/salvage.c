@@ -1,5 +1,6 @@
 /* salvage.c - tests corrupt pages, the placeholders that a salvage leaves in their place,
  * and files of which no good copy remains (storage/sqlite/salvage/salvage.h, repair.c). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* shared_disk.c - tests a running daemon whose nodes return without their unsynced writes. */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 #define SIZE (3 * QFS_CHUNK_SIZE)

@@ -1,5 +1,6 @@
 /* slow.c - tests when the store waits for hanging disks or unreachable nodes, and when
  * it continues without them (liveness.c). */
+#include "cluster/engine_status.h"
 #include "harness.h"
 
 #define MS 1000

@@ -1,5 +1,6 @@
 /* undecided.c - scenarios in which a recent write is corrupt when the store starts, and
  * histories in which the search (tests/sim/search) has found a fault. */
+#include "cluster/engine_status.h"
 #include "harness.h"
 #include "tests/sim/search/play.h"
 #include "tests/sim/search/search.h"

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "cluster/engine.h"
+#include "cluster/engine_status.h"
 #include "tests/unit/remove_tree.h"
 
 #include <glib/gstdio.h>

@@ -1,5 +1,6 @@
 /* Tests starting a store with too few in-sync nodes. Either the data on the other nodes is
  * sufficient, or the store reports which nodes it is waiting for. */
+#include "cluster/engine_status.h"
 #include "engine_fixture.h"
 
 #define N_KEYS 60

@@ -1,5 +1,6 @@
 /* Tests the embedded engine through its public interface, on a real store with 5 nodes and 3
  * replicas. */
+#include "cluster/engine_status.h"
 #include "engine_fixture.h"
 
 static void assert_holds(Fixture *f, const char *key, const char *expected) {

@@ -4,6 +4,7 @@
  * The checks that depend on the speed of the machine run only with TIMED=1, which the soak tier
  * sets. The simulator's /slow scenarios check the same rules in virtual time.
  */
+#include "cluster/engine_status.h"
 #include "engine_fixture.h"
 
 #define KEYS 400

@@ -1,6 +1,7 @@
 /* Tests the threaded environment with real nodes and replicas, but with a stub coordinator. This
  * file defines the coordinator's functions, so the linker omits the real ones. */
 #include "cluster/embedded/runtime/env_thread.h"
+#include "cluster/engine_status.h"
 #include "tests/unit/remove_tree.h"
 
 #include <glib/gstdio.h>

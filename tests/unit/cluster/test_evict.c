@@ -1,5 +1,6 @@
 /* Tests the eviction of nodes: which nodes may be evicted, what an eviction unblocks, and that
  * an evicted node returns empty. */
+#include "cluster/engine_status.h"
 #include "engine_fixture.h"
 
 #define N_KEYS 60

@@ -1,5 +1,6 @@
 /* Tests the corruption of replicas in a running store. Requests must be answered from a good
  * copy, and the corrupt data must be repaired. */
+#include "cluster/engine_status.h"
 #include "engine_fixture.h"
 #include "storage/sqlite/pages/page_checksum.h"
 

@@ -1,5 +1,6 @@
 /* Tests that the record of a large value stays small when the value is overwritten in place in
  * each of many runs of the daemon. */
+#include "cluster/engine_status.h"
 #include "engine_fixture.h"
 
 #define RUNS 40

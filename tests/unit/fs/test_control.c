@@ -1,5 +1,6 @@
 /* Tests that the control files below .quorumfs behave as fs/control/control.h specifies. The
  * tests use a fake engine that only records requests. */
+#include "cluster/engine_status.h"
 #include "fs/control/control.h"
 #include "fs/util/failure.h"
 #include "fs/util/json_text.h"

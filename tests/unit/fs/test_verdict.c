@@ -1,5 +1,6 @@
 /* Tests the verdict at the top of `quorumfs status`. It must describe the store's health
  * correctly and suggest the least destructive remedy that works. */
+#include "cluster/engine_status.h"
 #include "fs/control/status/disks.h"
 #include "fs/control/status/verdict.h"
 
