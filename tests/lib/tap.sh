@@ -120,6 +120,24 @@ is() {
 expected '${2:0:2000}'"; fi
 }
 
+# is_empty "$(COMMAND)" NAME: checks that the command succeeds and prints nothing. Bash enters the function with the
+# status of the last substitution, so NAME must have none. Begin a pipeline with `set -o pipefail &&`.
+is_empty() {
+  local status=$?
+  if [ "$status$1" = 0 ]; then ok "$2"; else not_ok "$2" "status $status, output '${1:0:2000}'"; fi
+}
+
+# matching ARGUMENT...: works like grep, but fails only after an error.
+matching() { grep "$@" || [ $? -eq 1 ]; }
+
+# existing PATH...: prints those that exist, and fails if it cannot tell.
+existing() {
+  local path said
+  for path; do
+    if said=$(LC_ALL=C stat -- "$path" 2>&1); then echo "$path"; else [[ $said == *"No such file"* ]] || return; fi
+  done
+}
+
 # has TEXT PART NAME: checks that TEXT contains PART.
 has() {
   case $1 in

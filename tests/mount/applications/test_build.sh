@@ -29,7 +29,7 @@ step "git clones the repository into the mount" git clone -q --no-local "$source
 is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" \
   "the clone is at the same commit as the source"
 step "git fsck finds no error in the clone" git -C "$repo" fsck --full --strict
-is "$(git -C "$repo" status --porcelain)" "" "git status is clean"
+is_empty "$(git -C "$repo" status --porcelain)" "git status is clean"
 step "meson configures a build in the mount" meson setup -Doptimization=0 "$repo/build" "$repo"
 units=(cluster/test_{hybrid_clock,linked} storage/test_{record,replica} fs/test_xattrs)
 targets=(quorumfs "${units[@]/#/tests/unit/}")

@@ -46,7 +46,7 @@ check_tar_during_writes() {
   done
   : >"$work/enough"
   wait "$writer"
-  is "$(cat "$work/broken")" "" \
+  is_empty "$(cat "$work/broken")" \
     "every file that tar archives without a warning during concurrent \`>\` writes is complete or empty"
 }
 unmount_store
@@ -66,7 +66,7 @@ echo more >>"$mnt/repo/src/file1.c"
 passes "git commit -a succeeds in the mount" git -C "$mnt/repo" commit -q -a -m two
 passes "git gc succeeds in the mount" git -C "$mnt/repo" gc -q
 passes "git fsck finds no errors" git -C "$mnt/repo" fsck --full --strict
-is "$(git -C "$mnt/repo" status --porcelain)" "" "git status is clean"
+is_empty "$(git -C "$mnt/repo" status --porcelain)" "git status is clean"
 passes "git clones a repository out of the mount" git clone -q "$mnt/repo" "$work/clone"
 passes "the clone has the same files as the repository in the mount" diff -r -x .git "$mnt/repo" "$work/clone"
 

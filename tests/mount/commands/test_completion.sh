@@ -45,16 +45,16 @@ for shell in bash zsh fish; do
     continue
   fi
   # shellcheck disable=SC2086
-  is "$(missing "$(offers_$shell quorumfs "")" $commands)" "" "$shell completes every command"
+  is_empty "$(missing "$(offers_$shell quorumfs "")" $commands)" "$shell completes every command"
   for command in $commands; do
     options=$("$QUORUMFS" "$command" --help | grep -E '^ +-' | grep -oE '^ +-[a-zA-Z]|--[a-z][-a-z]*' |
       tr -d ' ' | sort -u)
     offered=$(offers_$shell quorumfs "$command" - && offers_$shell quorumfs "$command" --)
     # shellcheck disable=SC2086
-    is "$(missing "$offered" $options)" "" "$shell completes every option of $command"
+    is_empty "$(missing "$offered" $options)" "$shell completes every option of $command"
   done
   # shellcheck disable=SC2086
-  is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" \
+  is_empty "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" \
     "$shell completes every mount option"
   has "$(offers_$shell quorumfs config "$mnt" hist)" history "$shell completes the names of settings"
   is "$(offers_$shell quorumfs snapshot "$mnt" cr)" create "$shell completes the action after a path"
@@ -90,7 +90,7 @@ PATH=$PWD/bin:$PATH offers_bash quorumfs lock key 'odd;' >/dev/null
 is "$quotes ${COMPREPLY[*]}" 'yes odd;program' "bash lets readline quote the name of a program"
 if command -v fish >/dev/null; then
   is "$(offers_fish quorumfs delete 'x\;')" 'x;y/' "fish completes a name that is partly typed with a backslash"
-  is "$(offers_fish quorumfs delete n)" "" "fish does not offer a part of a name"
+  is_empty "$(offers_fish quorumfs delete n)" "fish does not offer a part of a name"
 fi
 cd "$work" || exit 1
 finish

@@ -69,7 +69,7 @@ unmount_store
 # ---- listing ----
 mount_store history=30d || exit 1
 is "$(config | awk '$1 == "history" { print $2, $3 }')" "30d 1d" "config lists the value and the default"
-is "$(config | awk 'length > 80')" "" "the list fits in 80 columns"
+is_empty "$(set -o pipefail && config | awk 'length > 80')" "the list fits in 80 columns"
 is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config)" "$(config)" "config finds the mount without a path"
 is "$(config --json | python3 -c \
   'import json, sys; s = json.load(sys.stdin)["settings"]; print(s["sync"]["text"], *s["history"].values())')" \

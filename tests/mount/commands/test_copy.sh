@@ -21,22 +21,23 @@ copy() {
   return "${PIPESTATUS[0]}"
 }
 trees() { python3 "$top/tests/mount/commands/copy_trees.py" "$@" 2>&1; }
-old_put() { # PATH: puts a value with an old timestamp, and prints the file's content afterwards.
+old_put() { # PATH: puts a value with an old timestamp, and prints the path if it exists afterwards.
   mkdir -p "${1%/*}" && "$QUORUMFS" put -q --timestamp 5 "$1" old 2>/dev/null
-  cat "$1" 2>/dev/null
+  existing "$1"
 }
 has_tombstones() { # MOUNTPOINT
-  is "$(old_put "$1/wide/399")" "" "after a copy, a put older than a file's deletion is ignored"
-  is "$(old_put "$1/removed/sub/file")" "" "after a copy, an older put below a deleted directory is ignored"
-  is "$(old_put "$1/never/made/file")" "" "after a copy, an older put is ignored for a deleted path that never existed"
-  is "$(old_put "$1/moved/sub/file")" "" "after a copy, an older put below a renamed directory's old path is ignored"
-  is "$(old_put "$1/replaced/file")" "" "after a copy, an older put in a replaced directory is ignored"
+  is_empty "$(old_put "$1/wide/399")" "after a copy, a put older than a file's deletion is ignored"
+  is_empty "$(old_put "$1/removed/sub/file")" "after a copy, an older put below a deleted directory is ignored"
+  is_empty "$(old_put "$1/never/made/file")" \
+    "after a copy, an older put is ignored for a deleted path that never existed"
+  is_empty "$(old_put "$1/moved/sub/file")" "after a copy, an older put below a renamed directory's old path is ignored"
+  is_empty "$(old_put "$1/replaced/file")" "after a copy, an older put in a replaced directory is ignored"
   is "$(old_put "$1/removed/sub/other")" old "after a copy, an old put to a name that was never deleted is applied"
 }
 
 # ---- every kind of file and attribute ----
 up "$a"
-is "$(trees fill "$a")" "" "the source is filled with every kind of file and attribute"
+is_empty "$(trees fill "$a")" "the source is filled with every kind of file and attribute"
 mkdir -p "$a"/{removed,moved}/sub "$a/replaced"
 touch "$a"/{removed/sub,moved/sub,replaced}/file
 rm -r "$a/removed" "$a/replaced/file"
@@ -46,7 +47,7 @@ mv -T "$a/moved" "$a/replaced"
 up "$b" size=20M
 ls -l "$b" "$b/size-1" >/dev/null 2>&1 # Make the kernel cache that the target is empty.
 has "$(copy "$a" "$b")" " 0 unchanged, 0 newer in the target, 0 failed" "a mount is copied to a mount"
-is "$(trees compare "$a" "$b")" "" "the copy has the same bytes, holes, links, attributes and timestamps"
+is_empty "$(trees compare "$a" "$b")" "the copy has the same bytes, holes, links, attributes and timestamps"
 has "$(cat "$b/.quorumfs/events")" " wide/599" "the copied paths appear in the target's events"
 is "$(copy --json "$a" "$b" | sed 's/"unchanged":[1-9][0-9]*/N/')" \
   '{"command":"copy","copied":0,"deletions":0,N,"superseded":0,"failed":0,"bytes":0}' \
@@ -58,12 +59,12 @@ passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 # ---- stores that are not mounted ----
 # An unmount takes a snapshot, so the summary follows a note that snapshots are not copied.
 copy_through() { # OPTIONS: the mount options of a new intermediate store
-  is "$(copy -q "$b.store" "$1")" "" "an unmounted store is copied to a store given by mount options"
+  is_empty "$(copy -q "$b.store" "$1")" "an unmounted store is copied to a store given by mount options"
   has "/$(copy "$b.store" "$1" | tail -1)" "/0 copied (0 bytes), 0 deletions" \
     "a second copy between unmounted stores transfers nothing"
-  is "$(copy -q "$1" "$(options_of "$c")")" "" "the intermediate store is copied to a third store"
+  is_empty "$(copy -q "$1" "$(options_of "$c")")" "the intermediate store is copied to a third store"
   up "$c"
-  is "$(trees compare "$a" "$c")" "" "the third store equals the original"
+  is_empty "$(trees compare "$a" "$c")" "the third store equals the original"
   has_tombstones "$c"
   down "$c"
   rm -r "$c.store"
@@ -74,10 +75,11 @@ copy_through "$(options_of "$work/middle")"
 copy_through "$(etcd_options),prefix=/middle,timeout=60000ms"
 has "$("$QUORUMFS" copy -q "$b.store" "$(etcd_options),prefix=/warned,timeout=60000ms" 2>&1)" \
   "mount the store with compact=0" "the remedy for compaction does not name copy's temporary mount"
-is "$(ls -A "$TMPDIR")" "" "copy leaves no temporary mount or directory behind"
+is_empty "$(ls -A "$TMPDIR")" "copy leaves no temporary mount or directory behind"
 is "$(cat "$b.store/options")" "$remembered" "copy does not change the saved mount options of a store"
 printf history=604800,tombstone_grace=86400,timeout=60000 >"$b.store/options"
-is "$(copy -q "$b.store" "$(options_of "$work/middle")")" "" "copy accepts the durations that 0.6 saved without a unit"
+is_empty "$(copy -q "$b.store" "$(options_of "$work/middle")")" \
+  "copy accepts the durations that 0.6 saved without a unit"
 echo "$remembered" >"$b.store/options"
 up "$b" ro
 has "$(copy "$b" "$a")" " 0 failed" "a read-only mount can be the source of a copy"
@@ -88,7 +90,8 @@ for file in {"$a","$b"}/{sparse,head,hole,appended}; do
   echo more >>"$file"
   echo patch | dd of="$file" bs=6 seek=20000 conv=notrunc status=none
 done
-is "$(trees compare "$a" "$b" timestamp mtime_ns ctime_ns blocks)" "" "copied values can be changed like the originals"
+is_empty "$(trees compare "$a" "$b" timestamp mtime_ns ctime_ns blocks)" \
+  "copied values can be changed like the originals"
 
 # ---- the last writer wins ----
 put() { "$QUORUMFS" put -q --timestamp "$@"; }
@@ -103,7 +106,8 @@ echo own >"$b/own"
 cat "$b"/{newer,deleted} >/dev/null
 copy -q --merge "$a" "$b"
 is "$(cat "$b"/{newer,older,own})" sourcetargetown "copy keeps the newer value, and files that only the target has"
-is "$(ls "$b"/{deleted,gone} 2>/dev/null)" "" "a deletion wins over a value that is not newer, on either side of a copy"
+is_empty "$(existing "$b"/{deleted,gone})" \
+  "a deletion wins over a value that is not newer, on either side of a copy"
 rm -r "$a/stays" "$b/returns"
 mv "$b/left" "$b/right" && mkdir "$b/left"
 put 18000000000000000000 "$b/stays/new" value && put 18000000000000000000 "$a/returns/sub/new" value
@@ -114,7 +118,7 @@ ln "$a/size-65537" "$a/another-name"
 copy -q --merge "$a" "$b"
 is "$(ls "$b/stays")" new "a directory deleted at the source is kept for a newer file at the target"
 is "$(ls "$b/returns/sub")" new "a directory deleted at the target is recreated for a newer file at the source"
-is "$(ls "$b/left")" "" "files that were moved at the target do not reappear at their old path"
+is_empty "$(ls "$b/left")" "files that were moved at the target do not reappear at their old path"
 is "$({ cat <&7 && cat <&8; } | cksum)" "$before" "readers at the target finish the version that they opened"
 exec 7<&- 8<&-
 random_bytes 4M >"$a/slow" && ln -f "$a/slow" "$a/linked-2" && echo later >"$a/linked"
@@ -123,7 +127,7 @@ is "$(stat -c %i "$b/linked-2")" "$(stat -c %i "$b/slow")" \
   "copy points a hard link at its new file, although its previous file changed later"
 copy -q --merge "$b" "$a"
 copy -q --merge "$a" "$b" # A directory that the reverse copy re-created has a new timestamp.
-is "$(trees compare "$a" "$b" atime_ns blocks)" "" "both stores are equal after copying in both directions"
+is_empty "$(trees compare "$a" "$b" atime_ns blocks)" "both stores are equal after copying in both directions"
 
 echo x >"$a/tried" && ln "$a/tried" "$a/tried-link" && echo x >"$a/tried-alone"
 for name in tried tried-alone; do "$QUORUMFS" delete -q -t 18000000000000000000 "$b/$name"; done
@@ -141,7 +145,7 @@ fails_with 2 "store $work/none does not exist" "copy refuses a source that does 
   "$QUORUMFS" copy "store=$work/none" "store=$work/new"
 fails_with 2 '"code":"usage"' "copy --json reports an unknown option as JSON" \
   "$QUORUMFS" copy --json "$a" "store=$work/new,colour=blue"
-is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "the refused copies created no store"
+is_empty "$(existing "$work"/{none,new})" "the refused copies created no store"
 fails_with 2 "on $b" "copy refuses the directory of a mounted store and names its mount point" \
   "$QUORUMFS" copy "$a" "$b.store"
 fails_with 1 "target: No space left" "a full target stops the copy" \
@@ -190,7 +194,7 @@ is "$(copy "$a.store" "$b" | tail -1)" \
   "1 copied (40.0 MiB), 0 deletions copied, 1 unchanged, 0 newer in the target, 0 failed" \
   "the next copy transfers only what the killed one had not"
 up "$a"
-is "$(trees compare "$a" "$b")" "" "the target equals the source after the resumed copy"
+is_empty "$(trees compare "$a" "$b")" "the target equals the source after the resumed copy"
 rm "$a/long"
 
 # ---- a source that keeps changing ----
@@ -225,7 +229,7 @@ down "$b"
 mount_host one timeout=60000ms && mount_host two timeout=60000ms || exit 1
 echo short >"$a/first" && ln "$a/first" "$a/second" && copy -q "$a" "$work/one"
 rm "$a/second" && random_bytes 70000 >"$a/second"
-is "$(copy -q "$a" "$work/one" && cmp "$a/second" "$work/two/second" 2>&1)" "" \
+is_empty "$(copy -q "$a" "$work/one" && cmp "$a/second" "$work/two/second" 2>&1)" \
   "copy replaces a hard link in etcd with a large file"
 echo old >"$a/x" && ln "$a/x" "$a/y" && ln "$a/x" "$a/z" && copy -q "$a" "$work/one" && ls -l "$work/one" >/dev/null
 rm "$a/x" && copy -q "$a" "$work/one" && echo new >>"$work/one/y"

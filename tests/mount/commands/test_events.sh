@@ -68,7 +68,7 @@ echo x >"$mnt/new/x"
 news >/dev/null
 stored_again() { [ "$(dir_times)" != "$stored" ]; }
 within 60 stored_again || not_ok "the times of a directory are stored"
-is "$(news)" "" "updating the times of a directory produces no event"
+is_empty "$(news)" "updating the times of a directory produces no event"
 ! is_over_etcd || unmount_host witness
 
 # A change that is not acknowledged produces no event.
@@ -79,7 +79,7 @@ if has_nodes "a refused change produces no event"; then
   for i in 1 2 3; do set_state $i up; done
   within 60 is_up 3
   within 60 bash -c "echo x >'$mnt/after'" 2>/dev/null
-  is "$(news | grep -v '^put after')" "" "a refused change produces no event"
+  is_empty "$(set -o pipefail && news | matching -v '^put after')" "a refused change produces no event"
 fi
 
 # The events file grows, and readers can follow it.
@@ -93,7 +93,7 @@ within 60 follows && ok "tail -f follows the events file" ||
 for i in $(seq 200); do echo "$i" >"$mnt/f$i"; done
 within 60 grep -q 'put f200$' "$work/tail"
 is "$(grep -c 'put f[0-9]*$' "$work/tail")" 200 "tail -f misses no event"
-is "$(cat "$work/tail.err")" "" "tail -f of the events file prints no error"
+is_empty "$(cat "$work/tail.err")" "tail -f of the events file prints no error"
 kill "$tail_pid"
 wait "$tail_pid" 2>/dev/null
 before=$(stat -c %s "$events")
@@ -138,7 +138,7 @@ is "$(grep -v marker "$work/json" |
   sed 's/,"author":{"uid":'"$(id -u)"',[^}]*}}$/}/' | tail -3)" \
   "$(printf '%s\n' '{T,"change":"put","key":"d/k"}' '{T,"change":"put","key":"d/x�y","key_uri":"d/x%FFy"}' \
     '{T,"change":"rename","key":"d/k","new_key":"gone"}')" "watch --json prints one object per change"
-is "$(cat "$work/all.err" "$work/json.err")" "" "watch prints no error"
+is_empty "$(cat "$work/all.err" "$work/json.err")" "watch prints no error"
 kill "$json"
 wait "$json" 2>/dev/null
 ("$QUORUMFS" watch "$mnt"; : >"$work/watch_ended") | head -1 >"$work/head" &

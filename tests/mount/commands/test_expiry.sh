@@ -34,10 +34,10 @@ set_ttl d/moved 1h && setfattr -x $ttl "$mnt/d/moved"
 is "$?:$(deadline d/moved)" 0: "removing the attribute clears the deadline"
 fails_with 1 "No such attribute" "there is then nothing to remove" setfattr -x $ttl "$mnt/d/moved"
 set_ttl d/moved 1h && mv "$mnt/copy" "$mnt/d/moved"
-is "$(deadline d/moved)" "" "a file that is renamed over a key does not inherit its deadline"
+is_empty "$(deadline d/moved)" "a file that is renamed over a key does not inherit its deadline"
 set_ttl d/moved 1ms
 expires d/moved "the attribute makes a key expire"
-is "$(ls "$mnt/d")" "" "the key is not listed either"
+is_empty "$(ls "$mnt/d")" "the key is not listed either"
 
 # ---- conditions and timestamps ----
 put leader a --ttl 1h --if-timestamp 0
@@ -127,7 +127,7 @@ mount_store ro || exit 1
 fails_with 1 "Read-only" "a read-only mount refuses the attribute" setfattr -n $ttl -v 1s "$mnt/kept"
 before=$(ls "$mnt/a/b") # Empty if the machine was so slow that the key may be deleted already.
 expires a/b/late "a read-only mount hides a due key"
-is "$(ls "$mnt/a/b")" "" "it does not list the key either"
+is_empty "$(ls "$mnt/a/b")" "it does not list the key either"
 unmount_store
 mount_store || exit 1
 [ -z "$before" ] || within 60 grep -q 'delete a/b/late$' "$mnt/.quorumfs/events"

@@ -11,7 +11,7 @@ lock() { "$QUORUMFS" lock "$@"; }
 # ---- arguments and exit statuses ----
 is "$(echo in | lock "$mnt/k" sh -c 'cat; echo "$@"; exit 7' sh --wait -- x; echo $?)" $'in\n--wait -- x\n7' \
   "the command gets its input and arguments, and its status is kept"
-is "$(getfattr -d "$mnt/k" 2>&1)" "" "the file stays, without a mark that would delay the next holder"
+is_empty "$(getfattr -d "$mnt/k" 2>&1)" "the file stays, without a mark that would delay the next holder"
 is "$(lock "$mnt/k" -- sh -c 'kill $$'; echo $?)" 143 "a command's death by a signal is passed on"
 fails_with 127 "cannot run" "a missing command is reported" lock "$mnt/k" "$work/missing"
 fails_with 126 "cannot run" "a command that is not executable is reported" lock "$mnt/k" "$mnt/k"

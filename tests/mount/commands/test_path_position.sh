@@ -19,7 +19,7 @@ for path in "$mnt" . ./; do
     has "$($run diff before)" file "diff compares with the present $as"
     is "$($run diff after before)" "$(qfs diff after before -- "$path")" "diff compares two snapshots $as"
     $run snapshot -q delete before && $run snapshot -q delete after && rm file
-    is "$(ls .quorumfs/snapshots)" "" "snapshot deletes $as"
+    is_empty "$(ls .quorumfs/snapshots)" "snapshot deletes $as"
     $run config -q history=2h tombstone_grace=3h
     is "$($run config history) $($run config tombstone_grace)" "2h 3h" "config changes and prints settings $as"
     $run config -q history=1d tombstone_grace=1d

@@ -44,7 +44,7 @@ cd "$mnt" && rm gone || exit 1
 
 ln -sfn releases/2 current
 is "$(q diff s -- current)" "changed    $mnt/current" "diff acts on a final link itself"
-is "$(q diff s -- current/)" "" "unless a slash follows it"
+is_empty "$(q diff s -- current/)" "unless a slash follows it"
 has "$(q log current)" " 10 bytes  changed" "log lists the versions of the link"
 q restore --at s current >/dev/null
 is "$(readlink current)" releases/1 "restore rolls the link back"

@@ -111,7 +111,7 @@ is "$("$QUORUMFS" status --json "$work/shortcut" | jq .pid)" "$(status_number pi
 
 echo ready >"$mnt/log"
 exec 5>"$mnt/log"
-is "$(cat "$mnt/log")" "" "a file opened with > does not show its old content"
+is_empty "$(cat "$mnt/log")" "a file opened with > does not show its old content"
 exec 5>&-
 
 { echo long-output && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
@@ -142,8 +142,8 @@ is "$(stat -c %i "$mnt/name-2") $(cat "$mnt/name-2")" "$number new" \
 is "$(date -r "$mnt/aimed-at/key" +%F)" 2001-01-01 \
   "a deferred truncation does not overwrite an mtime that was set after the open"
 
-is "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" \
+is_empty "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" \
   "system calls on a path never fail while put replaces the file"
-is "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" \
+is_empty "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" \
   "system calls on a path never fail while rename replaces the file"
 finish

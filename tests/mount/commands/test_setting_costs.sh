@@ -47,7 +47,7 @@ for options in history=0 history_size=1M size=1M "history=0,log=$work/log"; do
   start_again
 done
 for command in "config history=0" "gc --history"; do
-  is "$(mount_quietly history=7d,size=1G 2>&1)" "" "a mount that discards nothing says nothing, before $command"
+  is_empty "$(mount_quietly history=7d,size=1G 2>&1)" "a mount that discards nothing says nothing, before $command"
   has "$("$QUORUMFS" "${command% *}" --json "$mnt" "${command#* }" 2>&1 >/dev/null | jq -r '.code + " " + .message')" \
     "warning ${command% *}: discarding" "$command --json says how much it discards"
   has "$(cat "$mnt/.quorumfs/log")" "MiB of old file versions" "the log says how much $command discards"

@@ -10,13 +10,15 @@ mount_store || exit 1
 limited "$HANG_SECONDS" python3 "$(dirname "$0")/any_calls.py" "$mnt" "$rounds" "$SEED" \
   "$work/view" >"$work/result" 2>&1
 is $? 0 "$(tail -n 1 "$work/result") random calls complete without a crash or hang"
-is "$(head -n -1 "$work/result")" "" "the random calls return only errors that races explain"
+is_empty "$(head -n -1 "$work/result")" "the random calls return only errors that races explain"
 # An open can find a new file before the mount has processed the end of the put that created it.
-is "$(CALLS="do_open do_open do_put do_unlink" python3 "$(dirname "$0")/any_calls.py" "$mnt" $((rounds / 2 + 1)) \
+is_empty "$(set -o pipefail &&
+  CALLS="do_open do_open do_put do_unlink" python3 "$(dirname "$0")/any_calls.py" "$mnt" $((rounds / 2 + 1)) \
   "$SEED" "$work/more" 2>&1 |
-  head -n -1)" "" "a file that is opened while a put creates it keeps its attributes"
+  head -n -1)" "a file that is opened while a put creates it keeps its attributes"
 cat "$work/more" >>"$work/view"
-is "$(ls -lR "$mnt" 2>&1 >/dev/null)" "" "all files can be listed after the random calls"
+is_empty "$(ls -lR "$mnt" 2>&1 >/dev/null)" "all files can be listed after the random calls"
 unmount_store && mount_store || exit 1
-is "$(python3 "$(dirname "$0")/any_calls.py" "$mnt" | diff "$work/view" -)" "" "the tree is the same after a remount"
+is_empty "$(set -o pipefail && python3 "$(dirname "$0")/any_calls.py" "$mnt" | diff "$work/view" -)" \
+  "the tree is the same after a remount"
 finish

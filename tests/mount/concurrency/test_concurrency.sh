@@ -36,7 +36,7 @@ watch_values & pids+=($!)
 wait "${pids[@]}"
 touch "$work/stop"
 wait "${writers[@]}"
-is "$(sort "$work/bad" | uniq -c)" "" "no read beside two writers is empty or mixed"
+is_empty "$(set -o pipefail && sort "$work/bad" | uniq -c)" "no read beside two writers is empty or mixed"
 
 lines=$rounds
 append() { # NUMBER
@@ -118,7 +118,7 @@ for n in 1 2 3 4; do counter "$n" & pids+=($!); done
 wait "${pids[@]}"
 touch "$work/stop"
 wait "$checker"
-is "$(cat "$work/bad")" "" "readers see complete files while other files are renamed over the name"
+is_empty "$(cat "$work/bad")" "readers see complete files while other files are renamed over the name"
 within 60 is_durable
 agreement 3 "all replicas have the same rows"
 cat >"$work/made.py" <<'END'

@@ -76,7 +76,7 @@ wait "${tails[@]}" 2>/dev/null
 for i in 1 2 3 4; do
   cmp "$mnt/log" "$work/tail$i" >>"$work/differences" 2>&1
 done
-is "$(cat "$work/differences")" "" "tail -f shows each concurrently appended line once"
+is_empty "$(cat "$work/differences")" "tail -f shows each concurrently appended line once"
 
 crosses "every read method sees valid data during every write method" \
   "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"

@@ -65,7 +65,7 @@ load() {
 unload() { # NAME
   touch "$work/stop"
   wait "${readers[@]}"
-  is "$(cat "$work"/wrong-*)" "" "$1: no reader got an error or a wrong byte"
+  is_empty "$(cat "$work"/wrong-*)" "$1: no reader got an error or a wrong byte"
 }
 # Prints the number of repaired pages and rows plus the number of rebuilt replicas, as `status` reports them.
 repaired() { echo $(($(status_number corrupt_pages) + $(repaired_rows) + $(status_number replicas_rebuilt))); }

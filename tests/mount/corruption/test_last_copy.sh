@@ -99,8 +99,8 @@ for damage in "${damages[@]}"; do
   has "$(remedies)" "keep the files of nodes 1, 2, 3, 4 and 5" "$what: status says to keep their files"
   is "$(remedies | grep -c 'nodes .* replace')" 0 "$what: status does not offer to replace them"
   unmount_store
-  is "$(comm -23 <(echo "$before") <(names))" "" "$what: every file keeps its name"
-  is "$(set_aside)" "" "$what: no replica is set aside"
+  is_empty "$(comm -23 <(echo "$before") <(names))" "$what: every file keeps its name"
+  is_empty "$(set_aside)" "$what: no replica is set aside"
   undo "$damage" 1 2 3 4 5
   mount_store || exit 1
   passes "$what: all files are served once the damage is undone" has_all_files
@@ -163,7 +163,7 @@ is "$(stat -c %Y "$store/node-1")" 1000000000 "it does not repeat the salvage"
 before=$(names)
 passes "the remedy for a store without a usable node creates a new one" follow_remedy "restore your backup"
 passes "the new store starts" within 60 are_up 1 2 3 4 5
-is "$(comm -23 <(echo "$before") <(store=$store.lost names))" "" "the files of the old store are kept"
+is_empty "$(comm -23 <(echo "$before") <(store=$store.lost names))" "the files of the old store are kept"
 "$QUORUMFS" umount "$mnt" >/dev/null
 reap "$daemon"
 
@@ -171,7 +171,7 @@ restore crashed
 cause corrupt_redo_log 1 2 3
 mount_store || exit 1
 passes "a majority of unusable nodes fails" within 60 are_kept 1 2 3
-is "$(set_aside)" "" "their replicas stay in place"
+is_empty "$(set_aside)" "their replicas stay in place"
 is "$(remedies | grep -o 'quorumfs-extract\|replace --force')" quorumfs-extract "the remedy rescues their files"
 passes "the operator replaces them" "$QUORUMFS" nodes "$mnt" 1 2 3 replace --force
 passes "all nodes are up after that" within 60 are_up 1 2 3 4 5

@@ -54,7 +54,7 @@ is "$(find "$mnt/lost+found" -mindepth 1 -maxdepth 1 -printf '%f\n' | grep -xc '
   "each re-created directory is in lost+found"
 is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -printf '%m %p\n' | sort)" \
   "$(find "$mnt/lost+found" -maxdepth 1 -printf '700 %p\n' | sort)" "only the re-created directories have mode 0700"
-is "$(ls -d "$mnt/top0" "$mnt/top1" "$mnt/top2" 2>/dev/null)" "" "deleted directories stay deleted"
+is_empty "$(existing "$mnt"/top{0,1,2})" "deleted directories stay deleted"
 
 # A repair re-creates a directory that was lost without an eviction.
 make_other() { mkdir "$mnt/other" && echo there >"$mnt/other/file"; }

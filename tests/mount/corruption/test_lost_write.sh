@@ -80,7 +80,7 @@ large=(updated patched sparse replaced)
 all=("${large[@]}" small deleted recreated)
 is_current() { [ -z "$(outdated "${all[@]}")" ]; }
 # The kernel's caches are dropped in the background. Without that, they would be valid for an hour.
-becomes_current() { within 20 is_current; is "$(outdated "${all[@]}")" "" "$1"; }
+becomes_current() { within 20 is_current; is_empty "$(outdated "${all[@]}")" "$1"; }
 
 random_bytes 300000 >"$work/first"
 random_bytes 400000 | tail -c 250000 >"$work/fresh"
@@ -103,30 +103,31 @@ save_store new-store
 cp -a "$work/new" "$work/expected"
 for damage in "lose_table chunk" "undo_chunk_rows 1"; do
   mount_after "${damage% *}" "${damage#* }"
-  is "$(outdated "${large[@]}")" "" "large files are read correctly although a node lacks their newest chunks"
+  is_empty "$(outdated "${large[@]}")" "large files are read correctly although a node lacks their newest chunks"
   mount_after "${damage% *}" "${damage#* }"
   for i in "${copies[@]}"; do write_at "$mnt/updated$i" 70000 10 && write_at "$work/expected/updated$i" 70000 10; done
   passes "a write to part of a chunk does not build on an older chunk" diff -r -x .quorumfs "$mnt" "$work/expected"
 done
 
 mount_after lose_table record
-is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has the older pages of their records"
+is_empty "$(outdated "${all[@]}")" "all files are read correctly although a node has the older pages of their records"
 mount_after undo_records 1
-is "$(outdated "${large[@]}" recreated)" "" \
+is_empty "$(outdated "${large[@]}" recreated)" \
   "large files and recreated files are read correctly although a node has their older records"
 mount_after undo_records 1
 ls -l "$mnt" >/dev/null
-is "$(outdated "${large[@]}" small)" "" "a file is not read in an older version than the one that a listing has shown"
+is_empty "$(outdated "${large[@]}" small)" \
+  "a file is not read in an older version than the one that a listing has shown"
 
 mount_after cp "$old_db-data" "$db-data"
-is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has an older chunk file"
+is_empty "$(outdated "${all[@]}")" "all files are read correctly although a node has an older chunk file"
 
 mapfile -t pages < <(cmp -l "$old_db" "$work/new-store/node-1/replica.db" 2>/dev/null |
   awk '{ print int(($1 - 1) / 4096) }' | uniq |
   shuf -n "$PAGES" --random-source="$work/first")
 for page in "${pages[@]}"; do
   mount_after lose_page "$page"
-  is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has an older page"
+  is_empty "$(outdated "${all[@]}")" "all files are read correctly although a node has an older page"
   passes "a scrub repairs that node" "$QUORUMFS" scrub "$mnt"
   becomes_current "all files are current after that scrub"
 done

@@ -60,7 +60,7 @@ remainders() { find "$1" -name replica.db -printf '%P %s\n' | sort | awk '{ prin
 mount_store && unmount_store || exit 1
 passes "a copy that was mounted as often as its original has other lengths" \
   test "$(remainders "$store")" != "$(remainders "$work/mirror")"
-is "$(touch "$work/now" && find "$store" -newer "$work/now")" "" "no file of the store has a time in the future"
+is_empty "$(touch "$work/now" && find "$store" -newer "$work/now")" "no file of the store has a time in the future"
 
 # The unmounted store's WALs keep their blocks, but their frames must not be applied to the restored databases.
 restore old
@@ -105,7 +105,7 @@ with_newer_maps old 2 3 4
 mount_store || exit 1
 passes "the store serves if it needs the outdated databases" read_all old
 within 60 all_are_up
-is "$(set_aside)" "" "none of them is rebuilt"
+is_empty "$(set_aside)" "none of them is rebuilt"
 has "$("$QUORUMFS" status "$mnt")" "files may be missing or outdated" "status reports a possible loss"
 passes "its JSON has the time" jq -e '.data_loss_since | fromdate' "$mnt/.quorumfs/status.json"
 fails_with 1 "files may be missing or outdated" "so does a scrub" "$QUORUMFS" scrub -q "$mnt"

@@ -63,10 +63,10 @@ ln -s new "$mnt/link"
 rm "$mnt"/{stored,pending}/removed
 : >"$mnt/stored/emptied"
 future_times() { find "$mnt" -newermt '1 hour' -o -newerct '1 hour'; }
-is "$(future_times)" "" "file times follow a clock that was set back"
+is_empty "$(future_times)" "file times follow a clock that was set back"
 unmount_store
 mount_store || exit 1
-is "$(future_times)" "" "the stored file times follow a clock that was set back"
+is_empty "$(future_times)" "the stored file times follow a clock that was set back"
 if is_over_etcd; then
   # Timestamps follow the store's clock, which ignores jumps but starts from the wall clock of the first host.
   passes "a jump of the wall clock leaves the timestamps alone" test "$(status_number clock_lead_s)" -lt 90

@@ -38,8 +38,10 @@ is "$(watcher "$daemon" | wc -l)" 1 "the daemon has a watcher process"
 # The watcher may still be closing the descriptors that it inherited.
 other_open_files() { readlink "/proc/$(watcher "$daemon")"/fd/* | grep -v -e '/abort$' -e '^/dev/fuse$'; }
 within 60 not other_open_files
-is "$(other_open_files)" "" "the watcher has only the FUSE device and its abort file open"
-is "$(grep -F "$store" "/proc/$(watcher "$daemon")/maps")" "" "the watcher maps no file of the store"
+is_empty "$(set -o pipefail &&
+  readlink "/proc/$(watcher "$daemon")"/fd/* | matching -v -e '/abort$' -e '^/dev/fuse$')" \
+  "the watcher has only the FUSE device and its abort file open"
+is_empty "$(matching -F "$store" "/proc/$(watcher "$daemon")/maps")" "the watcher maps no file of the store"
 
 coproc HOLDER { hold_device "$daemon"; }
 # shellcheck disable=SC2154

@@ -41,7 +41,7 @@ for round in $(seq "$(scaled "${PAUSES:-2}")"); do
 done
 : >"$work/stop"
 wait "$writer"
-is "$(cat "$work/errors")" "" "no request fails because of a pause"
+is_empty "$(cat "$work/errors")" "no request fails because of a pause"
 has_nodes "no node is suspected because of a pause" || finish
 is "$(grep -vc '^quorumfs: \(quorum reached: the store accepts writes\|serving .*\)$' "$work/log")" 0 \
   "no node is suspected because of a pause"

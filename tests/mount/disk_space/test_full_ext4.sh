@@ -15,15 +15,15 @@ files() { python3 "$(dirname "$0")/full_removals.py" "$1" "$mnt/files" "${@:2}" 
 mount_store || exit 1
 for kinds in small:6000 "open:500 linked:500 directory:500 emptied:500"; do
   # shellcheck disable=SC2086 # Each kind is an argument.
-  is "$(files create $kinds)" "" "$kinds: the files are created"
+  is_empty "$(files create $kinds)" "$kinds: the files are created"
   unmount_store # The logs are now empty, so that they hold no space that removals could use.
   mount_store || exit 1
-  is "$(files remove "$disk/other")" "" "$kinds: all are removed while another program takes each freed block"
-  is "$(ls "$mnt/files")" "" "$kinds: the directory is empty"
+  is_empty "$(files remove "$disk/other")" "$kinds: all are removed while another program takes each freed block"
+  is_empty "$(ls "$mnt/files")" "$kinds: the directory is empty"
   rm "$disk/other"
   within 60 grep -q ^HEALTHY "$mnt/.quorumfs/status"
 done
-is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+is_empty "$(matching 'node . failed' "$work/log")" "no node has failed"
 unmount_store
 umount "$disk"
 finish

@@ -38,7 +38,7 @@ for i in {600..899}; do
   rm "$mnt/k$i" || break
   [ $((i % 30)) -ne 0 ] || { sleep 0.25 && count_snapshots; }
 done >"$work/snapshots" 2>"$work/errors"
-is "$(cat "$work/errors")" "" "deletes spread over several snapshot intervals succeed on a full disk"
+is_empty "$(cat "$work/errors")" "deletes spread over several snapshot intervals succeed on a full disk"
 is "$(sort -u "$work/snapshots")" 0 "no automatic snapshot is taken on a full disk"
 # Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
 passes "history is collected on a full disk" \
@@ -53,7 +53,7 @@ passes "gc leaves only the losses of the trash and of the snapshots" \
 passes "gc --history succeeds on a full disk" "$QUORUMFS" gc --history "$mnt"
 # The tombstones go with the next periodic collection, which can be a whole minute away.
 passes "it leaves neither losses nor tombstones" within 180 has_no_rows 1
-is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+is_empty "$(matching 'node . failed' "$work/log")" "no node has failed"
 
 kill "$taker"
 wait "$taker" 2>/dev/null

@@ -45,6 +45,6 @@ for end in unmount_store kill_daemon; do
   done
   unmount_store
 done
-is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+is_empty "$(matching 'node . failed' "$work/log")" "no node has failed"
 umount "$disk"
 finish

@@ -41,8 +41,8 @@ rm -r "$mnt/files"
 files create small:5000 open:20 linked:20 directory:20 emptied:20
 "$QUORUMFS" put -q "$mnt/session" x --ttl 1h
 restart
-is "$(files remove "$disk/other")" "" "small, open and hard-linked files and directories are removed in random order"
-is "$(ls "$mnt/files")" "" "none of them is left"
+is_empty "$(files remove "$disk/other")" "small, open and hard-linked files and directories are removed in random order"
+is_empty "$(ls "$mnt/files")" "none of them is left"
 clock 7200
 is_absent() { stat "$mnt/session" 2>&1 | grep -q "No such file"; }
 passes "an expired key is absent" within 60 is_absent
@@ -56,15 +56,16 @@ new_store 96m
 files create small:500 open:100 linked:100 directory:100 emptied:100
 restart
 "$QUORUMFS" nodes "$mnt" 1 down >/dev/null
-is "$(files remove "$disk/other")" "" "the reserve serves all kinds of removal while a node is down"
+is_empty "$(files remove "$disk/other")" "the reserve serves all kinds of removal while a node is down"
 
 new_store 96m
 files create small:400
 unmount_store
 mv "$store" "$disk/original" && cp -a --sparse=always "$disk/original" "$store" && rm -r "$disk/original"
 mount_store || exit 1
-is "$(find "$store" -name replica.db -printf '%S\n' | awk '$1 < 1')" "" "a mount allocates the reserve of a sparse copy"
-is "$(files remove "$disk/other")" "" "that reserve serves removals"
+is_empty "$(set -o pipefail && find "$store" -name replica.db -printf '%S\n' | awk '$1 < 1')" \
+  "a mount allocates the reserve of a sparse copy"
+is_empty "$(files remove "$disk/other")" "that reserve serves removals"
 
 new_store 96m
 files create linked:1500
@@ -76,8 +77,8 @@ within 60 is_under_way
 kill_daemon
 wait "$remover"
 mount_store || exit 1
-is "$(files remove "$disk/other")" "" "removals go on after a crash on the full disk"
-is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+is_empty "$(files remove "$disk/other")" "removals go on after a crash on the full disk"
+is_empty "$(matching 'node . failed' "$work/log")" "no node has failed"
 unmount_store
 umount "$disk"
 finish

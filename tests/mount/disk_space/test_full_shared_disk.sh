@@ -33,12 +33,12 @@ rm -f "$mnt"/new*
 for i in 1 2 3 4 5; do
   random_bytes 1000000 | dd bs=1M iflag=fullblock of="$mnt/kept$i" 2>"$work/error" && echo stored
 done >"$work/stored"
-is "$(cat "$work/stored")" "" "overwriting a file with more than fits on the disk fails"
+is_empty "$(cat "$work/stored")" "overwriting a file with more than fits on the disk fails"
 passes "a failed overwrite leaves the old value intact" whole
 for ((i = 0; i < 20; i++)); do
   echo old >"$mnt/emptied" && : >"$mnt/emptied" && [ "$(stat -c %s "$mnt/emptied")" -ne 0 ] && echo "not empty"
 done >"$work/emptied" 2>/dev/null
-is "$(cat "$work/emptied")" "" "on a full disk, a successful \`: > file\` empties an existing file"
+is_empty "$(cat "$work/emptied")" "on a full disk, a successful \`: > file\` empties an existing file"
 rm -f "$mnt/emptied"
 removed=1
 for ((i = 1; i <= written; i += 2)); do rm "$mnt/big$i" || removed=0; done
@@ -92,7 +92,7 @@ is "$error" "No space left on device" "small values also fill the disk until ENO
 status_says() { "$QUORUMFS" status "$mnt" | grep -qE "$1"; }
 passes "status reports that the disks are full" \
   within 60 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
-is "$(find "$mnt" -name 'first*' -delete 2>&1)" "" "all small values can be deleted on a full disk"
+is_empty "$(find "$mnt" -name 'first*' -delete 2>&1)" "all small values can be deleted on a full disk"
 { read -r error && read -r second; } < <(python3 "$work/fill.py" "$mnt" second)
 passes "the freed space holds nearly as many small values again ($second)" test "$second" -gt $((first * 3 / 4))
 
@@ -113,7 +113,7 @@ empty_second() {
   : >"$mnt/second600" && truncate -s 10 "$mnt/second601" && [ "$(cat "$mnt/second600" "$mnt/second601")" = vvvvvvvvvv ]
 }
 passes "files can be emptied and shortened on a full disk" empty_second
-is "$(cat "$work/refused")" "" "the deletes on the full disk print no error"
+is_empty "$(cat "$work/refused")" "the deletes on the full disk print no error"
 rm "$disk/other"
 find "$mnt" -name 'second*' -delete
 passes "writes succeed when disk space is available again" within 60 again

@@ -94,7 +94,7 @@ is $? 1 "gc --history fails if there is no space to discard the small files in t
 has "$(cat "$work/error")" "free disk space" "it says what it waits for"
 collect() { "$QUORUMFS" gc "$mnt" && "$QUORUMFS" gc --history "$mnt"; }
 passes "the trash can be emptied by purging tombstones in turn" within 120 collect
-is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+is_empty "$(matching 'node . failed' "$work/log")" "no node has failed"
 unmount_store
 umount "$disk"
 finish

@@ -16,7 +16,8 @@ passes "a small file can still be written" limited 60 sh -c "echo short >\"$mnt/
 all_up() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
 # The figures for free space can be slightly out of date, so a node can fail with a full disk. It returns later in the
 # test.
-is "$(grep 'failed: ' "$mnt/.quorumfs/status" | grep -v 'disk is full')" "" "no node fails except for a full disk"
+is_empty "$(set -o pipefail && matching 'failed: ' "$mnt/.quorumfs/status" | matching -v 'disk is full')" \
+  "no node fails except for a full disk"
 
 unmount_store
 mount_store "$options" || exit 1

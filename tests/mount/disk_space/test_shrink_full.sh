@@ -45,7 +45,7 @@ passes "space returns while another program takes all of it" within 300 is_small
 kill "$taker"
 wait "$taker" 2>/dev/null
 
-is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+is_empty "$(matching 'node . failed' "$work/log")" "no node has failed"
 passes "the remaining file is intact" cmp "$work/kept" "$mnt/kept"
 rm "$disk/other"
 unmount_store

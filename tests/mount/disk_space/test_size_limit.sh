@@ -68,7 +68,7 @@ mkdir "$mnt"/d{1..32} && touch "$mnt"/f{1..33}
 passes "attributes fill the store" setfattr -n user.ab -v "$attribute" "$mnt"/{d,f}{1..32}
 is "$(space)" "4194304 4194304 0" "df counts the attributes"
 fails_with 1 "$full" "an attribute that exceeds the limit fails with ENOSPC" setfattr -n user.ab -v x "$mnt/f33"
-is "$(getfattr -d "$mnt/f33")" "" "the refused attribute is not set"
+is_empty "$(getfattr -d "$mnt/f33")" "the refused attribute is not set"
 unmount_store
 mount_store || exit 1
 is "$(space)" "4194304 4194304 0" "the nodes count the attributes too"

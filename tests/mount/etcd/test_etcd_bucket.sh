@@ -70,7 +70,7 @@ is $? 0 "a host notices that the bucket is an empty replacement"
 passes "it refuses to write a large file" not cp "$work/long" "$work/b/more"
 echo small >"$work/b/small"
 is "$(cat "$work/a/small")" small "small files still work"
-is "$(find "$work/s3/bucket" -type f -size +0)" "" "nothing was uploaded to the replacement"
+is_empty "$(find "$work/s3/bucket" -type f -size +0)" "nothing was uploaded to the replacement"
 rm -r "$work/s3/bucket" && mv "$work/s3/real" "$work/s3/bucket"
 passes "large files can be written again once the objects are back" within 60 cp "$work/long" "$work/b/more"
 
@@ -88,6 +88,6 @@ only_marker_is_left() { [ "$(count_objects)" = 1 ]; }
 rm -f "$work/b/long" "$work/b/more"
 within 120 only_marker_is_left
 is $? 0 "the blobs of a deleted value are removed from the bucket"
-is "$(grep -E '^(GET|DELETE) .* 403$' "$etcd_dir/s3.log")" "" "the object store rejected no request signature"
+is_empty "$(matching -E '^(GET|DELETE) .* 403$' "$etcd_dir/s3.log")" "the object store rejected no request signature"
 unmount_host b
 finish

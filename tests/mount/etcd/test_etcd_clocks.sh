@@ -105,7 +105,7 @@ if unshare -T --boottime 1000 true 2>/dev/null; then
   expire_host right
   wait "$mounting"
   is $? 0 "and succeeds when that session has ended"
-  is "$(ls "$work/rebooted")" "" "the keys have expired during the outage"
+  is_empty "$(ls "$work/rebooted")" "the keys have expired during the outage"
   "$QUORUMFS" umount -q "$work/rebooted"
 else
   skip "the clock after an outage" "needs time namespaces"

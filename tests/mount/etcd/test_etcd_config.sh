@@ -16,13 +16,13 @@ log_of() { cat "$work/$1/.quorumfs/log"; }
 # ---- mount options ----
 mount_host a || exit 1
 is "$(settings a)" "$defaults" "a new store has the default settings"
-is "$(saved)" "" "defaults are not saved"
+is_empty "$(saved)" "defaults are not saved"
 mount_host look ro,gc_delay=7h || exit 1
 is "$(saved)|$(settings look)" "|$defaults" "a read-only mount neither saves nor uses its option"
 has "$(log_of look)" "gc_delay=7h" "the read-only mount warns"
 touch "$work/file"
 passes "a mount on a file fails" not "$QUORUMFS" mount -o "$(etcd_options),gc_delay=8h" "$work/file"
-is "$(saved)" "" "a failed mount saves nothing"
+is_empty "$(saved)" "a failed mount saves nothing"
 
 echo value >"$work/a/deleted" && rm "$work/a/deleted"
 warning=$("$QUORUMFS" mount -q \

@@ -25,7 +25,7 @@ done
 etcd_ctl put $'/app/two\nlines' x >/dev/null
 mount_is_refused "$(options prefix=/new)" '"/app/two\nlines"' "the error names a key, on one line"
 mounts prefix=/b "an existing store is mounted as before"
-is "$(saved_compact /b)" "" "and keeps its default"
+is_empty "$(saved_compact /b)" "and keeps its default"
 for choice in 0 5m; do
   mounts "prefix=/chosen$choice,compact=$choice" "compact=$choice creates a store"
   mounts "prefix=/chosen$choice" "its later mounts need no option"

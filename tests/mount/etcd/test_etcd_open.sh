@@ -46,7 +46,7 @@ etcd_ctl role grant-permission files --prefix readwrite /own/ >/dev/null
 mount_is_refused "$good,$(identity "$certs/bob")" "no access to the prefix" "mount fails for an unknown etcd user"
 mount_is_refused "$good,prefix=/other" "no access to the prefix /other/" "mount fails without permission for the prefix"
 mount_is_refused "$good,prefix=/shown" "read and write" "mount refuses a read-only prefix"
-is "$(etcd_ctl get --prefix '' --keys-only)" "" "the refused mounts wrote no key to etcd"
+is_empty "$(etcd_ctl get --prefix '' --keys-only)" "the refused mounts wrote no key to etcd"
 etcd_ctl put /quorumfs-used/config x >/dev/null
 mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "mount refuses a prefix that has unrelated keys"
 etcd_ctl put /quorumfs-new/format "quorumfs 7 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28" >/dev/null
@@ -82,9 +82,9 @@ is "$(libraries <"/proc/${host_pid[a]}/maps")" \
   "libcurl libgiognutls libnghttp2 libprotobuf-c quorumfs-etcd.so" "an etcd mount loads the etcd module"
 loaded=$(LD_DEBUG=files "$QUORUMFS" put "$work/a/colour" red 2>&1)
 has "$loaded" libglib "LD_DEBUG lists the libraries that put loads"
-is "$(libraries <<<"$loaded")" "" "put loads neither the etcd module nor its libraries"
+is_empty "$(libraries <<<"$loaded")" "put loads neither the etcd module nor its libraries"
 mount_store nodes=1 || exit 1
-is "$(libraries <"/proc/$daemon/maps")" "" "an embedded mount loads neither the etcd module nor its libraries"
+is_empty "$(libraries <"/proc/$daemon/maps")" "an embedded mount loads neither the etcd module nor its libraries"
 unmount_store
 
 module=${QUORUMFS%/*}/quorumfs-etcd.so

@@ -44,7 +44,7 @@ for delay in 1.4 2.4; do
   kill -STOP "$relay"
   within 60 not ls "$b"
   (sleep "$delay" && kill -CONT "$relay") &
-  is "$(cat "$work/merged/$d/f" 2>/dev/null)" "" "an overlay shows no hidden file after $delay s"
+  passes "an overlay shows no hidden file after $delay s" not cat "$work/merged/$d/f"
   wait $!
   umount "$work/merged"
 done
@@ -79,7 +79,7 @@ if needs_root "getxattr does not reach a moved file"; then
   done
   wait "${readers[@]}"
   for name in "${attributes[@]}"; do
-    is "$(cat "$work/$name")" "" "getxattr of $name does not reach the moved file"
+    is_empty "$(cat "$work/$name")" "getxattr of $name does not reach the moved file"
   done
 fi
 within 60 ls "$b" || exit 1

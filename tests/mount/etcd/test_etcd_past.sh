@@ -16,7 +16,7 @@ describe() {
 
 before_store=$(next_revision)
 mount_host a "compact=0,history=0${allow_other:+,allow_other}" || exit 1
-is "$(ls -A "$at/-0s/" 2>&1)$(ls -A "$at" 2>&1)" "" "a new store has an empty past, and at/ lists nothing"
+is_empty "$(ls -A "$at/-0s/" 2>&1 && ls -A "$at" 2>&1)" "a new store has an empty past, and at/ lists nothing"
 printf '%-31s\n' 60 >"$work/clock"
 real=$QUORUMFS
 preload clockjump.so "QFS_CLOCK=$work/clock"

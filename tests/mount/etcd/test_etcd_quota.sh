@@ -50,7 +50,7 @@ until has_ended $first && has_ended $second; do
 done
 wait $first $second
 show_size
-is "$(cat "$work"/errors.*)" "" "two hosts overwrite more than the quota"
+is_empty "$(cat "$work"/errors.*)" "two hosts overwrite more than the quota"
 has_no_alarm
 is $? 0 "overwriting raises no alarm"
 is $refused 0 "another client of etcd can always write"

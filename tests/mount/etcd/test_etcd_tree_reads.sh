@@ -22,7 +22,7 @@ start_etcd single && mount_host a || exit 1
 fill small 70 1024 && fill large 8 16000 && fill changed 8 1024 && fill unlisted 3 1024 || exit 1
 mount_host b debug && ls "$work/b" >/dev/null || exit 1
 
-is "$(fetches ls -l "$work"/b/{small,large,changed})" "" "ls -l fetches no data"
+is_empty "$(fetches ls -l "$work"/b/{small,large,changed})" "ls -l fetches no data"
 is "$(fetches read_all "$work/b/small")" "1 33 33 3" "from the second file on, one request fetches the data of 32 more"
 is "$(cksum <"$work/output")" "$(read_all "$work/a/small" | cksum)" "each file has its own data"
 is "$(fetches read_all "$work/b/large")" "1 5 2" "a request fetches at most 64 KiB in advance"

@@ -12,8 +12,8 @@ mkdir "$work/beside" "$mnt/beside"
 (cd "$work/beside" && timeout 200 python3 "$scenario") >"$work/expected" 2>&1
 (cd "$mnt/beside" && timeout 200 python3 "$scenario") >"$work/got" 2>&1
 passes "the hard link scenario runs to its end on the reference filesystem" grep -q "one page cache" "$work/expected"
-is "$(diff "$work/expected" "$work/got")" "" \
-  "the hard link scenario gives the same results as on $(stat -f -c %T "$work")"
+is_empty "$(diff "$work/expected" "$work/got")" \
+  "the hard link scenario gives the same results as on the filesystem below the store"
 
 names_of() { find "$1" -samefile "$2" -printf '%P\n' | sort | xargs; }
 records() { # SQL-CONDITION: prints the matching live records of all replicas.
@@ -116,7 +116,7 @@ mount_store || exit 1
 no_records() { [ -z "$(records "$1")" ]; }
 if has_nodes "the orphan record of an unlinked file is removed at the next start"; then
   within 60 no_records "dir = '/orphan'"
-  is "$(records "dir = '/orphan'")" "" "the orphan record of an unlinked file is removed at the next start"
+  is_empty "$(records "dir = '/orphan'")" "the orphan record of an unlinked file is removed at the next start"
 fi
 
 # After kill -9 during link operations, every link count is correct and no file is left without a name.
@@ -157,11 +157,12 @@ for round in $(seq "$(scaled "${ROUNDS:-4}")"); do
 done
 is "$wrong" "" "link counts and contents are consistent after kills during link operations"
 rm -rf "$mnt/k"
-is "$(python3 "$top/tests/mount/concurrency/path_races.py" names "$mnt/n" "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" \
-  "" "a file that lost one of two hard links can be linked again during concurrent access"
+is_empty "$(python3 "$top/tests/mount/concurrency/path_races.py" names "$mnt/n" \
+  "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" \
+  "a file that lost one of two hard links can be linked again during concurrent access"
 passes "rm -rf removes all trees with hard links" \
   rm -rf "$mnt/n" "$mnt/t" "$mnt/t.rsync" "$mnt/t.more" "$mnt/g" "$mnt/g2" "$mnt/beside"
 has_nodes "no hard link record remains after all links are removed" || finish
 within 60 no_records "dir = '/link'"
-is "$(records "dir = '/link'")" "" "no hard link record remains after all links are removed"
+is_empty "$(records "dir = '/link'")" "no hard link record remains after all links are removed"
 finish

@@ -77,8 +77,8 @@ is "$?" 0 "rm -rf of a large directory succeeds"
 diag "rm -rf: $(($(now_ms) - started)) ms; the daemon has $(($(resident_kib) / 1024)) MiB"
 passes "the large directory is gone after rm -rf" test ! -e "$dir"
 mkdir "$dir"
-is "$(ls -A "$dir")" "" "a new directory with the name of the removed one is empty"
+is_empty "$(ls -A "$dir")" "a new directory with the name of the removed one is empty"
 unmount_store
 mount_store "inode_cache=$inode_cache" || exit 1
-is "$(ls -A "$dir")" "" "the new directory is still empty after a remount"
+is_empty "$(ls -A "$dir")" "the new directory is still empty after a remount"
 finish

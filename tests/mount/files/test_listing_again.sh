@@ -73,7 +73,7 @@ needs_root "a repeated listing shows a changed owner" &&
   is "$(line f5)" "-rw-r--r-- 1 12345 12346 2" "a repeated listing shows a changed owner"
 has "$(grep ' f6$' "$work/third")" "2001-02-03 04:05:06.789" "a repeated listing shows a changed mtime"
 has "$(line f7)" "+ 1 $me 2" "a repeated listing shows a new ACL"
-is "$(line f8)$(line f9)$(line f11)$(line f12)" "" "a repeated listing omits files that were deleted or renamed"
+is_empty "$(line f8 && line f9 && line f11 && line f12)" "a repeated listing omits files that were deleted or renamed"
 is "$(line f10), $(line linked)" "-rw-r--r-- 2 $me 3, -rw-r--r-- 2 $me 3" "a repeated listing shows a new hard link"
 is "$(line new)" "-rw-r--r-- 1 $me 10" "a repeated listing shows a file that quorumfs put created"
 is "$(line f14)" "-rw-r--r-- 1 $me 12345" "a repeated listing shows the size after truncate"
@@ -82,7 +82,7 @@ is "$(line f15)" "drwxr-xr-x 1 $me 0" "a repeated listing shows a directory that
 shown >"$work/known"
 unmount_store && mount_store || exit 1
 shown >"$work/fresh"
-is "$(diff "$work/known" "$work/fresh")" "" "a listing with a warm kernel cache equals one after a remount"
+is_empty "$(diff "$work/known" "$work/fresh")" "a listing with a warm kernel cache equals one after a remount"
 
 # After the first page of names, the daemon reads the next page ahead, here the third. The listing must still show later
 # changes to those files, even though the kernel has not looked them up. A new name appears only in the next listing.

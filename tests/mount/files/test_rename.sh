@@ -33,7 +33,7 @@ passes "the old name of the renamed tree is gone" not test -e "$mnt/a"
 is "$(cat "$mnt/a/sub/f1" 2>&1)" "cat: $mnt/a/sub/f1: No such file or directory" \
   "no file is reachable under the old name of the tree"
 mkdir "$mnt/a"
-is "$(ls -A "$mnt/a")" "" "a new directory of the old name is empty"
+is_empty "$(ls -A "$mnt/a")" "a new directory of the old name is empty"
 passes "a tree is renamed over an empty directory" rename2 none "$mnt/b" "$mnt/a"
 is "$(tree_of "$mnt/a")" "$before" "the tree is complete after it replaced the empty directory"
 
@@ -199,8 +199,10 @@ for round in $(seq "$(scaled 8)"); do
   [ "$(cat "$at"/s/* 2>/dev/null | sort -n | cksum)" = "$(seq 0 $((files - 1)) | cksum)" ] || lost=$((lost + 1))
 done
 is "$lost $both" "0 0" "after a kill during a rename, the tree is complete under exactly one name"
-is "$(find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' | sort |
-  uniq -d)" "" "no inode number is assigned twice after the kills"
+is_empty "$(set -o pipefail &&
+  find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' |
+  sort |
+  uniq -d)" "no inode number is assigned twice after the kills"
 
 # A directory's times are stored a second after a change. The update must reach the directory even if it is renamed
 # meanwhile.
@@ -260,7 +262,7 @@ passes "the old name of the large tree is gone" not test -e "$mnt/many"
 unmount_store
 load_store $((2 * names + 1)) || exit 1
 mount_store || exit 1
-is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with $((2 * names + 1)) files is renamed"
+is_empty "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "a directory with twice $names files is renamed"
 is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) \
   "the renamed large directory has all its files"
 

@@ -173,7 +173,7 @@ mount_store inode_cache=8 || exit 1
 mkdir "$mnt/many" && touch -d @1000 "$mnt"/many/{1..100} && cat "$mnt"/many/*
 unmount_store
 mount_store || exit 1
-is "$(find "$mnt/many" -type f -atime +1)" "" "atimes survive the eviction of their inodes"
+is_empty "$(find "$mnt/many" -type f -atime +1)" "atimes survive the eviction of their inodes"
 unmount_store
 mount_store noatime || exit 1
 touch -a -d @1000 "$mnt/k"

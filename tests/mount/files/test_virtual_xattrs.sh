@@ -68,7 +68,7 @@ if has_nodes "user.quorumfs.replicas shows a node that is down"; then
   within 60 is_up "$node"
 fi
 
-is "$(getfattr -m - -d --absolute-names "$k")" "" "the virtual attributes are not listed"
+is_empty "$(getfattr -m - -d --absolute-names "$k")" "the virtual attributes are not listed"
 for name in timestamp version digest birthtime replicas if-timestamp; do
   fails_with 1 "Operation not permitted" "user.quorumfs.$name cannot be set" setfattr -n "user.quorumfs.$name" -v 5 "$k"
 done
@@ -106,7 +106,7 @@ said=$("$QUORUMFS" put -q "$k" x --if-timestamp 5 2>&1)
 is "$? $said" "3 " "with -q, a failed conditional put prints nothing and exits with 3"
 
 # Test `delete --if-timestamp`.
-is "$("$QUORUMFS" put -q "$mnt/lock" mine --if-timestamp 0)" "" "put -q prints nothing"
+is_empty "$("$QUORUMFS" put -q "$mnt/lock" mine --if-timestamp 0)" "put -q prints nothing"
 t=$(get timestamp "$mnt/lock")
 "$QUORUMFS" put -q "$mnt/lock" theirs
 fails_with 3 "--if-timestamp does not match: the current timestamp is $(get timestamp "$mnt/lock")" \
@@ -119,8 +119,9 @@ fails_with 3 "--if-timestamp does not match: the current timestamp is $t" \
   "a conditional delete of a hard link fails if the timestamp differs" "$QUORUMFS" delete "$mnt/lock2" --if-timestamp 5
 is "$("$QUORUMFS" delete "$mnt/lock2" --if-timestamp "$t") $(cat "$mnt/lock")" "applied theirs" \
   "a conditional delete with the matching timestamp removes only that hard link"
-is "$("$QUORUMFS" delete -q "$mnt/lock" --if-timestamp "$(get timestamp "$mnt/lock")")$(ls "$mnt" | grep lock)" "" \
-  "a conditional delete removes the last hard link"
+is_empty "$(set -o pipefail &&
+  "$QUORUMFS" delete -q "$mnt/lock" --if-timestamp "$(get timestamp "$mnt/lock")" && ls "$mnt" |
+  matching lock)" "a conditional delete removes the last hard link"
 fails_with 3 "the key does not exist" "delete --if-timestamp fails if the key does not exist" \
   "$QUORUMFS" delete "$mnt/lock" --if-timestamp "$t"
 

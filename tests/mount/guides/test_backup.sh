@@ -23,7 +23,7 @@ rm -r ~/kv/unpacked
 
 eval "$(sed -n '/^from_snapshot() (/,/^)/p' $page)"
 passes "from_snapshot fails if the backup command fails" not from_snapshot false
-is "$(ls ~/kv/.quorumfs/snapshots)" "" "a failed backup leaves no snapshot behind"
+is_empty "$(ls ~/kv/.quorumfs/snapshots)" "a failed backup leaves no snapshot behind"
 
 export RESTIC_REPOSITORY=~/kv-restic RESTIC_PASSWORD=choose-a-better-one
 back_up() {

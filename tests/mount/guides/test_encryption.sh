@@ -13,10 +13,10 @@ head -c 1M /dev/urandom | tee "$work/large" >~/kv/large
 sync ~/kv/large
 passes "the unlocked store has the value in plain text" grep -rqa swordfish ~/kv.unlocked
 play "$lock"
-is "$(grep -rlaE 'swordfish|password' ~)" "" "the locked store shows neither the name nor the value"
+is_empty "$(matching -rlaE 'swordfish|password' ~)" "the locked store shows neither the name nor the value"
 
 passes "the mount fails while the storage is locked" not bash -c "$(grep '^quorumfs' "$unlock")"
-is "$(ls -A ~/kv.unlocked)" "" "that mount creates no unencrypted store"
+is_empty "$(ls -A ~/kv.unlocked)" "that mount creates no unencrypted store"
 
 play "$unlock"
 is "$(cat ~/kv/password)" swordfish "the small file is back"
@@ -27,6 +27,6 @@ quorumfs put -q ~/kv/inherited value --ttl 1h && chown nobody ~/kv/inherited
 blocks fs/doc/security.md "Deadlines outlive permissions"
 has "$(bash "$work/blocks/01.sh")" kv/inherited "the documented search finds a deadline that chown has left"
 setfattr -x user.quorumfs.ttl ~/kv/inherited
-is "$(bash "$work/blocks/01.sh")" "" "the documented command removes it"
+is_empty "$(bash "$work/blocks/01.sh")" "the documented command removes it"
 quorumfs umount ~/kv && fusermount3 -u ~/kv.unlocked
 finish

@@ -21,7 +21,7 @@ is "$? $(cat "$mnt/resource")" "1 $new third" "the previous leader's write is re
 
 queue() { sh -c "$(recipe "A job queue")"$'\n"$@"' sh "$@"; }
 count() { find "$mnt/queue/$1" -type f | wc -l; }
-is "$(queue work echo ran 2>&1)" "" "an empty queue runs nothing"
+is_empty "$(queue work echo ran 2>&1)" "an empty queue runs nothing"
 echo 0 | queue submit
 queue work false
 is "$(count todo) $(count "done")" "1 0" "a job that fails stays in the queue"

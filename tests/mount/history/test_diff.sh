@@ -13,7 +13,7 @@ done
 ln "$mnt/linked" "$mnt/still/link"
 snapshot one
 cat "$mnt/same" >/dev/null && touch "$mnt/temporary" && rm "$mnt/temporary"
-is "$(changes one -- "$mnt")" "" "reads and temporary files are no changes"
+is_empty "$(changes one -- "$mnt")" "reads and temporary files are no changes"
 (
   cd "$mnt" || exit
   mv dir folder && echo more >>folder/sub/b && echo more >>still/deep/c && rm -r gone && echo more >>linked &&
@@ -38,7 +38,7 @@ is "$("$QUORUMFS" diff --json two -- "$mnt/later" | jq -c '[.from, .to, .changes
 fails_with 2 "expected the name of a snapshot" "an unknown snapshot is refused" "$QUORUMFS" diff three -- "$mnt"
 fails_with 1 "No such file" "a path that is in neither state is refused" "$QUORUMFS" diff one -- "$mnt/typo"
 "$QUORUMFS" restore --at one "$mnt" >/dev/null
-is "$(changes one -- "$mnt")" "" "nothing differs after a rollback"
+is_empty "$(changes one -- "$mnt")" "nothing differs after a rollback"
 
 # forge FILE NUMBER: writes one of many values that have the same digest, and sets a fixed mtime.
 forge() {

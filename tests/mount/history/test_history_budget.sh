@@ -58,7 +58,7 @@ has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_disk_bytes{kind=\"history\"} $(s
   "the metrics report the disk use"
 
 said_by_config() { "$QUORUMFS" config "$mnt" "$@" 2>&1 >/dev/null | sed 's/\.[0-9].MiB/ MiB/g'; }
-is "$(said_by_config history_size=29M history=2d)" "" "config announces nothing if the history fits the new settings"
+is_empty "$(said_by_config history_size=29M history=2d)" "config announces nothing if the history fits the new settings"
 is "$(said_by_config history_size=20M)" \
   "quorumfs: config: discarding the oldest automatic snapshots, with at least 4 MiB \
 of the 24 MiB of old file versions" \

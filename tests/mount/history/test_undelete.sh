@@ -74,7 +74,7 @@ is "$(describe "$mnt/b" | without_directory_times)" "$(without_directory_times <
 undelete "$mnt/a" --at whole >/dev/null
 mv "$mnt/a" "$mnt/c" && mkdir "$mnt/a"
 fails_with 1 "quorumfs restore" "a tree that was moved away is not in the trash" undelete "$mnt/a"
-is "$(ls "$mnt/a")" "" "without --at, undelete restores nothing of the tree"
+is_empty "$(ls "$mnt/a")" "without --at, undelete restores nothing of the tree"
 is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .skipped]')" '["whole",12,0,[]]' \
   "undelete restores a tree that was moved away and replaced by an empty directory"
 touch -r "$mnt/c" "$mnt/a" # undelete does not restore the times of a directory that already exists.
@@ -184,7 +184,7 @@ for signal in KILL TERM; do
   # Retry, because a write of the killed process may still be applied.
   [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-*
 done
-is "$(find "$mnt" -name '.undelete-*')" "" "undelete leaves no temporary directory after SIGTERM"
+is_empty "$(find "$mnt" -name '.undelete-*')" "undelete leaves no temporary directory after SIGTERM"
 undelete "$mnt/many" --at many >/dev/null
 is "$(describe "$mnt/many" | md5sum)" "$before" \
   "undelete restores the whole tree when it is run again after SIGKILL and SIGTERM"

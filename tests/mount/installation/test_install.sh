@@ -19,7 +19,8 @@ is "$(basename "$(readlink "$prefix/sbin/mount.fuse.quorumfs")")" quorumfs \
   "mount.fuse.quorumfs is installed as a link to the program"
 passes "umount.fuse.quorumfs is installed" test -L "$prefix/sbin/umount.fuse.quorumfs"
 is "$(cd "$prefix/share/doc/quorumfs" && echo *.md)" "$(cd "$top/fs/doc" && echo *.md)" "all guides are installed"
-is "$(grep -e '<!--' -e '-->' "$prefix/share/doc/quorumfs"/*.md)" "" "the installed guides contain no HTML comments"
+is_empty "$(matching -e '<!--' -e '-->' "$prefix/share/doc/quorumfs"/*.md)" \
+  "the installed guides contain no HTML comments"
 program_of_unit() { sed -n 's/^ExecStart=\([^ ]*\) .*/\1/p' "$1/lib/systemd/system/quorumfs@.service"; } # PREFIX
 passes "the systemd unit starts the installed program" test -x "$root$(program_of_unit "$prefix")"
 is "$(ls "$prefix/share/doc/quorumfs/monitoring")" "alerts.yml
@@ -59,7 +60,7 @@ is "$(cd "$any" && find . -type f | sort)" "$(cd "$prefix" && find . -type f | s
   "another prefix gets the same files as the default prefix"
 
 passes "ninja uninstall succeeds" ninja -C "$work/any" uninstall
-is "$(find "$work" -path "$work/there/*" ! -type d)" "" "uninstalling leaves no file behind"
+is_empty "$(find "$work" -path "$work/there/*" ! -type d)" "uninstalling leaves no file behind"
 
 # Tests mount(8) in a private mount namespace, in which /sbin contains the link to the mount helper.
 try_mount8() {
@@ -116,7 +117,7 @@ for _ in 1 2 3 4 5 6 7; do
   "$QUORUMFS" umount "$mnt"
 done
 diag "an ephemeral mount of 5 nodes serves after $best ms"
-is "$(ls -A "$TMPDIR")" "" "ephemeral mounts leave no files behind"
+is_empty "$(ls -A "$TMPDIR")" "ephemeral mounts leave no files behind"
 is "$(grep -c "$mnt" /proc/self/mountinfo)" 0 "ephemeral mounts leave no entry in the mount table"
 # Ephemeral mounts never sync, so they work even if every sync call would fail.
 printf '%-511s\n' "s 5 $TMPDIR" >"$work/faults"

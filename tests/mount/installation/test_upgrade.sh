@@ -15,8 +15,8 @@ LC_ALL=C sed "s/${version//./\\.}/${version//[1-9]/0}/g" "$work/rebuilt/quorumfs
 chmod 755 "$work/rebuilt/quorumfs" "$work/older/quorumfs"
 
 mount_store nodes=1 || exit 1
-is "$("$new" status "$mnt" 2>&1 >/dev/null)" "" "status prints no upgrade notice if the daemon runs the same program"
-is "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" "" \
+is_empty "$("$new" status "$mnt" 2>&1 >/dev/null)" "status prints no upgrade notice if the daemon runs the same program"
+is_empty "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" \
   "an older program prints no upgrade notice about a newer daemon"
 own=$(sed -n 's/^  "build" : "\([0-9a-f]*\)",$/\1/p' "$mnt/.quorumfs/status.json")
 is "${#own}" 12 "status.json contains the build ID"
@@ -30,7 +30,7 @@ to upgrade the daemon, mount the store again with the same options after unmount
 is "$("$new" status "$mnt" 2>&1 >/dev/null)" "$said" "status reports that the daemon runs an older version"
 "$new" status "$mnt" >/dev/null 2>&1
 is "$?" 0 "status still exits with 0 when the daemon is older"
-is "$("$new" status --json "$mnt" 2>&1 >/dev/null)" "" "status --json prints no upgrade notice"
+is_empty "$("$new" status --json "$mnt" 2>&1 >/dev/null)" "status --json prints no upgrade notice"
 is "$("$new" mount --reuse -o "store=$store" "$mnt" 2>&1 >/dev/null)" "$said" \
   "mount --reuse reports that the daemon runs an older version"
 has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "$mnt" 2>&1)" \

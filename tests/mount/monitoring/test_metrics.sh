@@ -74,7 +74,7 @@ passes "histogram buckets are cumulative, and the last one equals the count" awk
   }
   END { exit bad || n < 3 }' "$work/metrics"
 if command -v promtool >/dev/null; then
-  is "$(promtool check metrics <"$work/metrics" 2>&1)" "" "promtool finds no problem in the metrics"
+  is_empty "$(promtool check metrics <"$work/metrics" 2>&1)" "promtool finds no problem in the metrics"
 else
   skip "promtool finds no problem in the metrics" "no promtool here"
 fi

@@ -28,7 +28,8 @@ passes "the summary fits in 24 lines" test "$(on_terminal | wc -l)" -lt 24
 set_state 2 down
 on_terminal >"$work/terminal"
 # A path cannot be wrapped, so only a line that contains one may be too long.
-is "$(grep -v / "$work/terminal" | grep -E '.{81}')" "" "on a terminal, status wraps its lines to 80 columns"
+is_empty "$(set -o pipefail && matching -v / "$work/terminal" | matching -E '.{81}')" \
+  "on a terminal, status wraps its lines to 80 columns"
 passes "the wrapped command that status suggests can be pasted into a shell" \
   bash -c "$(sed -n '/^To fix: /,/^$/p' "$work/terminal" | sed '1s/.* with://')"
 passes "the suggested command starts the node" within 60 is_up 2

@@ -109,7 +109,7 @@ lists_link() {
 }
 passes "the writes to a hard-linked file count for one of its names" within 60 lists_link
 rm "$mnt"/{linked,alias} && for _ in {1..100}; do echo x >&8; done
-is "$(jq -r '.hot_keys[].key | select(startswith("/"))' "$mnt/.quorumfs/status.json")" "" \
+is_empty "$(jq -r '.hot_keys[].key | select(startswith("/"))' "$mnt/.quorumfs/status.json")" \
   "a file that has lost its names is not listed by its internal key"
 exec 8>&-
 top "top exits with status 1 when the daemon exits" see '^HEALTHY' run "kill $daemon" end 1

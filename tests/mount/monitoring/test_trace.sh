@@ -44,5 +44,5 @@ complete -> durable" "the trace follows one write through its states"
 fi
 is "$(grep -cE ' debug: |unique: ' "$mnt/.quorumfs/log")" 0 "the trace does not enter .quorumfs/log"
 unmount_store
-is "$(grep -a SECRET "$work/log")" "" "the trace shows no value"
+is_empty "$(matching -a SECRET "$work/log")" "the trace shows no value"
 finish

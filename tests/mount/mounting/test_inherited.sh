@@ -28,7 +28,7 @@ is "$("${with[@]}" ls /proc/self/fd 7</dev/null <&-)" "$(ls /proc/self/fd 7</dev
 is "$(ulimit -Sn 100 && "${with[@]}" sh -c 'ulimit -Sn')" 100 "the command gets the caller's limits"
 is "$(cd "$work" && TMPDIR=tmp "${with[@]}" sh -c 'cd / && echo v >$QUORUMFS/k && cat $QUORUMFS/k')" v \
   "TMPDIR may be relative"
-is "$(ls -A "$TMPDIR")" "" "no temporary store is left"
+is_empty "$(ls -A "$TMPDIR")" "no temporary store is left"
 
 mount_with_descriptors() {
   ulimit -S -f 100 -t 100 -s 256

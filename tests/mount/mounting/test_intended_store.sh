@@ -45,14 +45,14 @@ refuses "$work/first/data/quorumfs/default" "a store below a relative XDG_DATA_H
 
 needs_root "a store whose disk is not mounted" || finish
 mount -t tmpfs -o size=256m none disk && mkdir disk/v2 && ln -s v2 disk/current && ln -s disk link || exit 1
-is "$(visit_store disk/store; visit_store link/current/store)" "" "the first mounts on a disk are silent"
+is_empty "$(visit_store disk/store; visit_store link/current/store)" "the first mounts on a disk are silent"
 mount --bind disk away && umount disk
 for path in disk/store link/store link/current/store disk/v2/store; do
   refuses "disk at $work/disk, which is not mounted" "$path is not created again while its disk is away" \
     "$QUORUMFS" mount -o "store=$path" "$mnt"
 done
 refuses "which is not mounted" "nor does fstab create it" "$helper" "$work/disk/store" "$mnt"
-is "$(ls -A disk)" "" "nothing is written below the disk's mount point"
+is_empty "$(ls -A disk)" "nothing is written below the disk's mount point"
 mount --bind away disk
 is "$(visit_store disk/store)" key "the store returns with its disk"
 rm -r disk/store
@@ -75,6 +75,6 @@ mkdir guest && chown 12345 guest && mount -t tmpfs -o size=256m none disk
 printf 'root:x:0:0::%s:/bin/sh\n' "$work/home" >passwd && mount --bind passwd /etc/passwd
 HOME=$work/guest visit_store disk/other
 umount /etc/passwd disk
-is "$(ls -A guest)" "" "root leaves no note in another user's home"
+is_empty "$(ls -A guest)" "root leaves no note in another user's home"
 refuses "which is not mounted" "it uses its own home instead" "$QUORUMFS" mount -o store=disk/other "$mnt"
 finish

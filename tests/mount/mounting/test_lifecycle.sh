@@ -15,7 +15,7 @@ is "$?" 0 "mount returns once the store is being served"
 has "$(cat "$work/said")" "$mnt" "mount prints the mount point"
 has "$(cat "$work/said")" "new store in $store" "mount reports that it created a new store"
 has "$(cat "$work/said")" "umount $mnt" "mount prints the command to unmount"
-is "$(cat "$work/said.err")" "" "mount prints nothing on standard error"
+is_empty "$(cat "$work/said.err")" "mount prints nothing on standard error"
 is "$(tr '\0' ' ' <"/proc/$daemon/cmdline" | grep -c mount)" 1 "status.json contains the daemon's PID"
 is "$(readlink "/proc/$daemon/cwd")" / "the daemon's working directory is /"
 is "$(readlink "/proc/$daemon/fd/0") $(readlink "/proc/$daemon/fd/2")" "/dev/null /dev/null" \
@@ -27,7 +27,7 @@ echo kept >"$mnt/k"
 passes "umount succeeds" "$QUORUMFS" umount "$mnt"
 passes "the mount is gone after umount" not is_mounted
 passes "umount returns only after the daemon has exited" dead "$daemon"
-is "$(ls -A "$mnt")" "" "the mount point is empty after umount"
+is_empty "$(ls -A "$mnt")" "the mount point is empty after umount"
 mount_background -o "store=$store" "$mnt"
 is "$?" 0 "the store mounts again at once"
 is "$(sed -n 2p "$work/said")" "store in $store" "mount does not report an existing store as new"
@@ -119,7 +119,7 @@ if [ "$(id -u)" -eq 0 ]; then
   : >"$work/stop"
   wait "$writer"
   "$QUORUMFS" umount "$mnt"
-  is "$(ls -A "$mnt")" "" "no write reaches the directory underneath the mount during the remounts"
+  is_empty "$(ls -A "$mnt")" "no write reaches the directory underneath the mount during the remounts"
 fi
 
 mount_background -o ephemeral,nodes=3 "$mnt"

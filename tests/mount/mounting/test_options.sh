@@ -143,7 +143,7 @@ passes "--reuse succeeds if the store is already mounted" \
   "$QUORUMFS" mount --reuse -o "store=$store,node2=$work/second" "$mnt"
 has "$("$QUORUMFS" mount --reuse -o "store=$store,ro" "$mnt" 2>&1 >/dev/null)" "unmount it first" \
   "--reuse with other options says that they are not used"
-is "$("$QUORUMFS" mount --reuse -o "store=$store,nodes=3" "$mnt" 2>&1 >/dev/null)" "" \
+is_empty "$("$QUORUMFS" mount --reuse -o "store=$store,nodes=3" "$mnt" 2>&1 >/dev/null)" \
   "--reuse prints no warning if the options only describe the store"
 fails_with 2 "node 1: $work/file" "--reuse rejects an invalid option value" \
   "$QUORUMFS" mount --reuse -o "store=$store,node1=$work/file" "$mnt"

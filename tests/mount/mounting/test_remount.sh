@@ -84,7 +84,7 @@ if needs_root "mount warns that auto_unmount has no effect if it replaces a dead
     "mount warns that auto_unmount has no effect if it replaces a dead mount"
   "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
   mount_it -q -o "store=$store,auto_unmount" 2>"$work/warning"
-  is "$(cat "$work/warning")" "" "the next mount needs no warning"
+  is_empty "$(cat "$work/warning")" "the next mount needs no warning"
   "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 fi
 finish

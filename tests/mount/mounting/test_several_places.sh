@@ -38,7 +38,7 @@ rm -r "$store/node-2"
 mount_store "history=2d,noexec,node1=$work/moved" || exit 1
 within 60 is_up 2
 random_bytes 300000 >"$mnt/large"
-is "$(find "$store" "$work/moved" ! -user nobody)" "" "the files that root creates in a store belong to its owner"
+is_empty "$(find "$store" "$work/moved" ! -user nobody)" "the files that root creates in a store belong to its owner"
 rm -r "$store/node-3"
 # Either the check of the files or that of the free space notices the deletion first.
 is_noticed() { echo x >"$mnt/k$RANDOM" && grep -Eq "node 3.*(deleted|free disk space: No such file)" "$work/log"; }

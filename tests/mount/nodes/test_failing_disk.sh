@@ -92,7 +92,7 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   passes "status.json names the missing directory" within 60 grep -qF "directory $disk/qfs is missing" \
     "$mnt/.quorumfs/status.json"
   passes "writes succeed while one disk is not mounted" write_all unmounted
-  is "$(ls -A "$disk")" "" "no replica is created at the mount point of the missing disk"
+  is_empty "$(ls -A "$disk")" "no replica is created at the mount point of the missing disk"
   within 60 umount "$disk" # Retry, because the node accesses the directory periodically.
   returns 2 "disk mounted again"
   passes "the writes made while one disk was not mounted can be read" read_all unmounted

@@ -92,7 +92,7 @@ metrics_respond() { # NAME
   has "$(timeout 20 cat <&"$client")" "quorumfs_build_info{" "$1"
   exec {client}>&-
 }
-no_errors() { is "$(head -5 "$work/errors")" "" "$1"; }
+no_errors() { is_empty "$(head -5 "$work/errors")" "$1"; }
 
 within 60 all_advanced "0 0 0"
 for node in 1 2 3 4 5; do
@@ -174,7 +174,7 @@ else
 fi
 before=$(now_ms)
 mount_store "log=$log,metrics=$metrics_port" || exit 1
-ok "the store is mounted again in $(($(now_ms) - before)) ms"
+diag "the store is mounted again in $(($(now_ms) - before)) ms"
 is "$(cat "$mnt"/killed{0,19,39})" "killed 0
 killed 19
 killed 39" "the mount after the kill has all written data"

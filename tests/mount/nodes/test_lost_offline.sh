@@ -142,7 +142,7 @@ for way in unmounted terminated killed without_power; do
     done
     wait "${tries[@]}"
   done
-  is "$(cat "$work/$way.wrong")" "" \
+  is_empty "$(cat "$work/$way.wrong")" \
     "$way: all keys stay readable and writable after the loss of two nodes ($tried cases)"
 done
 finish

@@ -42,7 +42,7 @@ fails_with 1 "Permission denied" "a mask set by setfacl limits the access of a l
 is "$(stat -c %a f)" 640 "a mask set by setfacl shows in the mode"
 setfacl -b f
 is "$(acl f) $(stat -c %a f)" "user::rw- group::--- other::--- 600" "setfacl -b removes the ACL"
-is "$(getfattr -d -m - f)" "" "no extended attribute remains after setfacl -b"
+is_empty "$(getfattr -d -m - f)" "no extended attribute remains after setfacl -b"
 setfacl -m u::rwx,g::rx,o::x f
 is "$(stat -c %a f)$(getfattr -d -m - f)" 751 "an ACL that the mode can express changes only the mode"
 
@@ -51,7 +51,7 @@ mkdir d
 passes "removing a default ACL that does not exist succeeds" setfattr -x system.posix_acl_default d
 passes "removing an access ACL that does not exist succeeds" setfattr -x system.posix_acl_access d
 passes "setting an empty default ACL succeeds" setfattr -n system.posix_acl_default -v 0x02000000 d
-is "$(getfattr -d -m - d)" "" "an empty default ACL is not stored"
+is_empty "$(getfattr -d -m - d)" "an empty default ACL is not stored"
 fails_with 1 "Operation not permitted" "only the owner can remove an ACL that does not exist" \
   as 1001 setfattr -x system.posix_acl_default d
 setfacl -m d:u:1001:rwx,d:g::rx,d:o::- d
@@ -68,7 +68,7 @@ as 1001 cat d/sub/deep >/dev/null 2>&1
 is "$?" 1 "a parent directory that denies access blocks a user listed in the file's ACL"
 setfacl -m u:1001:rx d
 is "$(as 1001 cat d/sub/deep)" y "a user listed in a directory's ACL can traverse the directory"
-is "$(getfattr -h -d -m - d/link)" "" "symlinks inherit no ACL"
+is_empty "$(getfattr -h -d -m - d/link)" "symlinks inherit no ACL"
 python3 -c '
 import os
 fd = os.open("d/both", os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)

@@ -13,7 +13,7 @@ logs=(replica.db-wal replica.db-shm replica.db-synced replica.db-redo replica.db
   replica.db-data replica.db-journal replica.conf)
 others=$work/others
 elsewhere() { (cd "$others" && find . -type f -exec sha256sum {} + | sort; find . | sort); }
-untouched() { is "$(diff <(echo "$before") <(elsewhere))" "" "$1"; }
+untouched() { is_empty "$(diff <(echo "$before") <(elsewhere))" "$1"; }
 
 prepare() {
   rm -rf "$others" "$store"

@@ -48,9 +48,9 @@ mkdir drafts && cd drafts || exit 1
 mkdir -p tree/sub && echo old >tree/sub/file && chown -R 5001 tree && rm -r tree
 meanwhile "mkdir tree" undelete tree
 is "$? $(grep -c '^0 restored' "$work/said")" "1 1" "a tree that cannot be published does not count as restored"
-is "$(find . -name '.undelete-*')" "" "its draft is removed"
+is_empty "$(find . -name '.undelete-*')" "its draft is removed"
 q undelete . &>/dev/null
-is "$(find . -name '.undelete-*')" "" "and does not return from the trash"
+is_empty "$(find . -name '.undelete-*')" "and does not return from the trash"
 mkdir -m 500 locked && touch locked/file && rm -r locked
 under=(setpriv --bounding-set=-dac_override) && meanwhile "mkdir locked" undelete locked
 has "$(cat "$work/said")" "remains as $PWD/$(echo .undelete-*);" "a draft that cannot be removed is named"

@@ -82,7 +82,7 @@ for dir in closed_later given moved; do
   is "$? $(ls $dir)" "1 " "undelete does not publish a file in the directory $dir"
 done
 passes "new times of a public directory do not count as an opening" undelete always_public/f
-is "$("$QUORUMFS" diff --from open closed_later)" "" "diff ignores that a directory was closed and opened again"
+is_empty "$("$QUORUMFS" diff open now closed_later)" "diff ignores that a directory was closed and opened again"
 
 # replaced OLD NEW: prints the status of undelete after a directory with the ACL OLD has given way to one with NEW.
 replaced() {

@@ -17,8 +17,8 @@ if [ "$(id -u)" -eq 0 ]; then
   diff "$work/plain.out" "$work/mnt.out" >"$work/differences"
   passes "the script ran at least 300 set-ID cases" test "$(wc -l <"$work/mnt.out")" -ge 300
   has "$(tail -n 1 "$work/mnt.out")" "chown without a name" "the script ran to its end"
-  is "$(head -20 "$work/differences")" "" \
-    "set-ID bits and capabilities are cleared in the same cases as on $(stat -f -c %T "$work/plain")"
+  is_empty "$(head -20 "$work/differences")" \
+    "set-ID bits and capabilities are cleared in the same cases as on a plain filesystem"
   has "$(cat "$work/mnt.out")" "65534 write 4755: 0 755" "a write by an ordinary user clears the set-user-ID bit"
 else
   skip "set-ID bits and capabilities are cleared as on a local filesystem" "only root can change a file's owner"

@@ -87,8 +87,8 @@ fails_with 1 "the user who mounted the store may use timestamps" \
   "only the user who mounted the store may use the highest timestamps" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/own" x --timestamp 18446744073709551615
 SEED=$SEED
-is "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-150}" \
-  "$SEED" 2> >(sed 's/^/# /' >&2))" "" "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
+is_empty "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-150}" \
+  "$SEED" 2> >(sed 's/^/# /' >&2))" "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
 mkdir -m 700 "$mnt/closed"
 mkfifo -m 666 "$work/seen"
 "${as_user[@]}" tail -f "$mnt/.quorumfs/public-events" >"$work/seen" 2>/dev/null &
@@ -162,7 +162,7 @@ fails_with 2 "chmod 666 /dev/fuse" "mount explains how to get access to /dev/fus
   "${as_user[@]}" "$QUORUMFS" mount "$kv"
 fails_with 125 "chmod 666 /dev/fuse" "'with' explains how to get access to /dev/fuse" \
   "${as_user[@]}" "$QUORUMFS" with true
-is "$(ls -A "$work/home")" "" "the failed mount creates no files"
+is_empty "$(ls -A "$work/home")" "the failed mount creates no files"
 chmod 666 "$work/dev/fuse"
 if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
   fails_with 2 "user_allow_other" "an ordinary user needs user_allow_other in fuse.conf to use allow_other" \

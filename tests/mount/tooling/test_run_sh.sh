@@ -9,7 +9,7 @@ unset QUORUMFS_BUILD_DIR QUORUMFS_MESON_ARGS
 listed() { "$work/copy/tests/run.sh" --list "$@" | xargs; }
 
 passes "a test runs by its path" tests/run.sh tests/unit/test_tiers.py
-is "$(find build -name '*.o')" "" "a test that needs no program compiles nothing"
+is_empty "$(find build -name '*.o')" "a test that needs no program compiles nothing"
 is "$(list_targets "$PWD/build" unit-hash sim-busy | sort | xargs)" "tests/sim/sim tests/unit/storage/test_hash" \
   "other tests need their own programs"
 is "$(listed tests/unit/storage/test_hash.c)" unit-hash "the source of a unit test selects it"
