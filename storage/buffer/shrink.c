@@ -66,7 +66,7 @@ static gboolean release_logs(QfsWriteBuffer *self, GError **error) {
   return TRUE;
 }
 
-/* The allowances must add up to well below the 16 MiB that fs/doc/semantics.md promises. The one
+/* The allowances must add up to well below the 16 MiB that fs/doc/reference.md promises. The one
  * for the logs is above the size that they reach between two ordinary checkpoints. */
 static const struct {
   guint64 allowance;

@@ -1,6 +1,6 @@
 """Goal: the references in the documents are valid. Usage: test_documents.py ROOT. The output is TAP.
 
-Every statement in the reference of fs/doc/semantics.md must begin with a number that is a link target, and
+Every statement in fs/doc/reference.md must begin with a number that is a link target, and
 tests/guarantees.md must cite at least one test case for that number. Every cited test must exist, and every link must
 have a target. tests/guarantees.md describes the form of a citation.
 """
@@ -14,6 +14,7 @@ import sys
 ROOT = sys.argv[1]
 GUIDES = "fs/doc"
 SEMANTICS = f"{GUIDES}/semantics.md"
+REFERENCE = f"{GUIDES}/reference.md"
 GUARANTEES = "tests/guarantees.md"
 KERNEL_CONTRACT = "fs/fuse/README.md"
 EXAMPLE_MAX_COLUMNS = 100
@@ -226,9 +227,9 @@ def main():
     pages = ["README.md", "cluster/etcd/README.md", KERNEL_CONTRACT, GUARANTEES, *linked_from_readme]
     texts = {page: read(page) for page in pages}
     everything = "\n".join(map(without_code, texts.values()))
-    semantics = without_code(texts[SEMANTICS])
-    promises = semantics[: semantics.index("\n# Reference\n")]
-    details = semantics[semantics.index("\n## Guarantees\n") :]
+    promises = without_code(texts[SEMANTICS])
+    reference = without_code(texts[REFERENCE])
+    details = reference[reference.index("\n## Guarantees\n") :]
     case_count = len(cited_cases(texts[GUARANTEES]))
     sources = [
         path

@@ -17,7 +17,7 @@ def applies(way, mode):
     # troubleshooting.md, "Illegal seek": the daemon does not check the position of io_uring with O_DIRECT.
     if way == "uring position" and "DIRECT" in mode:
         return False
-    # semantics.md, "Notifications and mappings": an older kernel cannot map a descriptor that bypasses the page cache.
+    # reference.md, "Notifications and mappings": an older kernel cannot map a descriptor that bypasses the page cache.
     return way != "mapping" or KERNEL >= (6, 6)
 
 

@@ -203,7 +203,7 @@ static gboolean is_overwritten_elsewhere(const Harness *harness, const char *key
   return (owners & node) != 0;
 }
 
-/* Returns TRUE if the store has one of the two reasons that fs/doc/semantics.md gives for waiting for
+/* Returns TRUE if the store has one of the two reasons that fs/doc/reference.md gives for waiting for
  * a single node. Either it was the only node in sync, or all other replicas of a key have replaced the
  * valid version with a write that was discarded. */
 static gboolean needs_node(const Harness *harness, QfsNodeSet node) {

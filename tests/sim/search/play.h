@@ -1,6 +1,6 @@
 /* play.h - runs the steps of a history on the harness, and checks what the store does.
  *
- * The checks are those of the contract in fs/doc/semantics.md, for at most one bad disk:
+ * The checks are those of the contract in fs/doc/reference.md, for at most one bad disk:
  * - No read misses an acknowledged change or shows half of a rename.
  * - A change that reads have shown to be absent does not appear later, unless a disk was damaged.
  * - A store with at most one missing node and no damage accepts writes, unless that node has the only

@@ -11,7 +11,7 @@
  *
  * The first two rules have one exception. A reader that continues where it stopped may finish a
  * value that O_TRUNC has replaced, until the new value is written as a log (S127 in
- * fs/doc/semantics.md).
+ * fs/doc/reference.md).
  *
  * For each pair of a writer and a reader, the table in ways.c states how much of one read must
  * come from a single version.

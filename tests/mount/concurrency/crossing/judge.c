@@ -55,7 +55,7 @@ static gboolean may_show(const Look *look, guint32 i, char promise) {
 /* Returns TRUE if the first write to an empty file began and finished during this read. The
  * kernel fetches a page first and checks the file size afterwards. If a whole append happens in
  * between, the reader gets the zeros of the empty file's page instead of the new bytes
- * (fs/doc/semantics.md). */
+ * (fs/doc/reference.md). */
 static gboolean outlasted_first_write(const Look *look, const Version *version) {
   const Version *next = version + 1;
   return version->state == STATE_PASSING && version < version_at(look, look->to) &&

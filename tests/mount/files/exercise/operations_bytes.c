@@ -276,7 +276,7 @@ static void append_file(Exercise *e) {
 
 /* --- read --- */
 
-/* Returns TRUE if the read continued in a value that has since been replaced. semantics.md
+/* Returns TRUE if the read continued in a value that has since been replaced. reference.md
  * allows a reader that is in the middle of a value to finish it after an open with O_TRUNC
  * replaces it. */
 static gboolean goes_on_with_replaced(const Open *open, guint64 offset, gsize len,
