@@ -21,9 +21,10 @@ copy() {
   return "${PIPESTATUS[0]}"
 }
 trees() { python3 "$top/tests/mount/commands/copy_trees.py" "$@" 2>&1; }
-old_put() { # PATH: puts a value with an old timestamp, and prints the path if it exists afterwards.
+old_put() { # PATH: puts a value with an old timestamp, and prints the file's content if it exists afterwards.
   mkdir -p "${1%/*}" && "$QUORUMFS" put -q --timestamp 5 "$1" old 2>/dev/null
-  existing "$1"
+  local found
+  found=$(existing "$1") && { [ -z "$found" ] || cat "$1"; }
 }
 has_tombstones() { # MOUNTPOINT
   is_empty "$(old_put "$1/wide/399")" "after a copy, a put older than a file's deletion is ignored"
