@@ -40,7 +40,7 @@ is "$(output "$b" restore --dry-run --at "$good" "$b/app")" "$(output "$mnt" res
   "restore makes the same plan"
 undo=$("$QUORUMFS" restore --at "$good" "$b/app" | sed -n 's/^To undo this: *quorumfs //p')
 is "$(describe "$a/app")" "$described" "restore rolls the tree back"
-is "$(output "$b" diff "$good" -- "$b")" "" "nothing differs afterwards"
+is_empty "$(output "$b" diff "$good" -- "$b")" "nothing differs afterwards"
 is "$(output "$b" diff "$good" "$bad" "$b/app")" "$changes" "later changes do not affect two revisions"
 eval "\"\$QUORUMFS\" $undo -q"
 is "$? $(describe "$a/app")" "0 $spoiled" "the printed command undoes the rollback"

@@ -152,7 +152,7 @@ check_what_is_shown() {
 
   cat "$a/app/shown" >/dev/null
   is "$(author_of "$b/app/shown")" "4001@${hosts[0]}" "a read changes no author"
-  is "$(getfattr --absolute-names -d -m - "$b/app/shown")" "" "the author is no extended attribute"
+  is_empty "$(getfattr --absolute-names -d -m - "$b/app/shown")" "the author is no extended attribute"
   passes "it cannot be read as one" not getfattr -n '!who' "$b/app/shown"
   passes "it cannot be set as one" not setfattr -n '!who' -v x "$b/app/shown"
 
