@@ -160,6 +160,13 @@ static void test_libfuse_options_are_passed_on(void) {
   g_autofree char *fuse = qfs_options_fuse_string(options);
   g_assert_true(options->allow_other);
   g_assert_cmpstr(fuse, ==, "fsname=/a\\,b,allow_other,ro,noexec,nosuid,nodev,noatime");
+  for (int length = 255; length <= 256; length++) {
+    g_autofree char *list = g_strdup_printf("store=/a/%0*d", length - 3, 0);
+    g_autoptr(QfsOptions) with_long_path = parse(list);
+    g_autofree char *name = qfs_options_fuse_string(with_long_path);
+    g_assert_cmpstr(name + strlen("fsname="), ==,
+                    length == 255 ? list + strlen("store=") : "quorumfs");
+  }
 }
 
 static void test_last_atime_option_wins(void) {
