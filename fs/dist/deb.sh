@@ -62,7 +62,7 @@ install_files() {
   gzip -9n "$root"/usr/share/man/man1/*.1
 }
 
-# Converts the released versions in CHANGELOG.md to Debian's format.
+# Converts the released version in CHANGELOG.md to Debian's format.
 write_changelog() {
   local maintainer=$1 line number='' date=''
   while IFS= read -r line; do
@@ -71,6 +71,8 @@ write_changelog() {
       number=${BASH_REMATCH[1]/-/\~} date=$(date -uR -d "${BASH_REMATCH[2]}")
       [ "$number" != "${version%+*}" ] || number=$version
       printf 'quorumfs (%s) unstable; urgency=medium\n\n' "$number"
+    elif [ "$line" = '## Earlier versions' ]; then
+      break
     elif [ -n "$number" ] && [ -n "$line" ]; then
       [[ $line != '### '* ]] || line="[ ${line#'### '} ]"
       printf '  %s\n' "${line/#- /* }"

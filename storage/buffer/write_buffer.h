@@ -10,6 +10,9 @@
  * Chunks are buffered too. Their data goes directly to the chunk file (chunk_file.h), and the
  * log records only its location. A sync may also copy the data into the log.
  *
+ * The log stays small, because the flush of several MiB would pause the node for hundreds of
+ * milliseconds.
+ *
  * Invariants
  * - Once a non-durable commit has returned, it survives a crash of the process, as a SQLite
  *   commit does.

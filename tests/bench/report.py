@@ -110,6 +110,7 @@ def print_all(data, wanted, bulk_wanted):
 PLAIN, OWN = ("ext4", "plain directory"), ("quorumfs", "quorumfs")
 PLOTTED = [
     ("get", "Read a small value", [PLAIN, OWN, ("Redis everysec", "Redis")]),
+    ("put-many", "Overwrite one of 16,000", [PLAIN, OWN, ("Redis everysec", "Redis")]),
     ("put-new", "Create a new one", [PLAIN, OWN, ("Redis everysec", "Redis")]),
     ("put-durable", "Overwrite one and sync it to disk", [PLAIN, OWN, ("Redis always", "Redis")]),
 ]

@@ -35,15 +35,14 @@ def numbers(version):
     return [*map(int, release.split(".")), int(candidate) if candidate else math.inf]
 
 
-def schemas_in(text):
-    return [int(schema) for schema in re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", text, re.M)]
-
-
 def main():
     changelog = read("fs/doc/CHANGELOG.md")
-    entries = re.findall(r"^## (\S+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^## |\Z)", changelog, re.M | re.S)
-    versions = [version for version, _ in entries]
-    schemas = schemas_in(changelog)
+    newest = re.search(r"^## (\S+) \(\d{4}-\d\d-\d\d\)$", changelog, re.M)[1]
+    rows = re.findall(r"^\| (\d\S+) \| (\d*) ?\|", changelog, re.M)
+    versions = [newest, *(version for version, _ in rows)]
+    schemas = [int(schema) for schema in re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", changelog, re.M)]
+    check("the newest release names its schema", bool(schemas), True)
+    schemas += [int(schema) for _, schema in rows if schema]
     said = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
     schema = int(
         re.search(r"^#define QFS_SCHEMA_VERSION (\d+)$", read("storage/sqlite/connection/schema.h"), re.M).group(1)
@@ -54,7 +53,8 @@ def main():
     check(
         "the changelog lists versions from newest to oldest", versions, sorted(set(versions), key=numbers, reverse=True)
     )
-    check("every release names its schema", [version for version, text in entries if not schemas_in(text)], [])
+    check("the table reaches back to the oldest version", versions[-1], "0.6.0")
+    check("every earlier release names its schema", [version for version, schema in rows if not schema], [])
     check("schema numbers never decrease between releases", schemas, sorted(schemas, reverse=True))
     check(
         "the man page has the current version",

@@ -29,6 +29,9 @@
  * the space before it starts, and stops before the disk is full if other programs take it. The redo log and the
  * chunk file stay as they are. A crash leaves either the old or the new database.
  *
+ * Rebuilding the node instead would take less code, but one bad bit on each of three nodes would
+ * then stop the store.
+ *
  * Threading: this process must not have a connection to the replica open. The call blocks until
  * the database is rewritten, and only one salvage runs at a time in a process, unless the disk of
  * that one stalls. It reports its progress to the thread's activity (storage/os/activity.h).
