@@ -1,4 +1,9 @@
-/* module.c - finds and loads the shared libraries that contain optional features. */
+/* module.c - finds and loads the shared libraries that contain optional features.
+ *
+ * A module is loaded only if it and its directories belong to root, the caller or the program's owner,
+ * and not everyone can write them. Root also refuses one that a group or an ACL lets someone write who
+ * can neither write nor replace the program.
+ */
 #include "cluster/module.h"
 
 #include "cluster/engine.h"

@@ -1,6 +1,13 @@
 /* expiry.c - decides which files may have a deadline, and contains the rule that deletes a file
  * whose deadline has passed (QFS_REMOVE_EXPIRED). No other file of rules compares a deadline with a
- * clock. */
+ * clock.
+ *
+ * Setting or clearing a deadline changes the file's timestamp, and needs permission both to write and to
+ * delete the file. The tombstone of an expired file has the file's timestamp plus one. A lookup deletes
+ * a due file before it reports it as absent, so it fails if the store cannot write. A put with a
+ * deadline changes nothing if that passes before the commit, and fails with ETIMEDOUT if it passes
+ * before the answer.
+ */
 #include "cluster/rules/rules.h"
 #include "storage/record/author.h"
 
