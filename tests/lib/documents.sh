@@ -2,7 +2,7 @@
 # documents.sh - runs the commands in the documentation exactly as they are written. A test sources this file first.
 #
 #   . "$(dirname "$0")/../../lib/documents.sh"       # restarts the test in a copy of this system, and sources tap.sh
-#   play_section fs/doc/backup.md "Move a store"  # runs the code blocks below this heading
+#   play_section fs/doc/undo.md "Move a store"  # runs the code blocks below this heading
 #
 # In the copy, HOME is /home/me. A ```sh block is a script, which must succeed. A ```console block is a session: lines
 # that begin with "$ " are commands, and the other lines are their expected output. In that output, "..." matches any
@@ -142,6 +142,12 @@ play() { # BLOCK
     step "$command" "${expected%$'\n'}"
     ;;
   esac
+}
+
+# Plays the session on standard input, which has the form of a ```console block.
+play_session() {
+  cat >"$work/session.console"
+  play "$work/session.console"
 }
 
 play_section() { # FILE [HEADING]
