@@ -24,6 +24,13 @@ single=$!
 within 120 etcdctl get health
 play_section $guide "Try it on one machine"
 play_manual takeover
+# This wrapper types root's password.
+etcdctl() { if [ "$*" = "user add root" ]; then command etcdctl user add root:secret; else command etcdctl "$@"; fi; }
+export -f etcdctl
+play_section fs/doc/security.md "Enable authentication in etcd"
+unset -f etcdctl
+passes "etcd then refuses an anonymous client" not etcdctl get health
+has "$(etcdctl --user root:secret --command-timeout 60s user get 10.0.0.3)" files "each host has the role"
 kill $single
 
 cat >"$work/bin/ssh" <<END
