@@ -71,7 +71,8 @@ is "$status" 0 "4 readers of a key see only complete, current values while 4 wri
 read -r _ _ reads _ <<<"$result"
 passes "the readers ran concurrently with the writers" test "$reads" -gt "$(scaled 100)"
 passes "the same holds while the writers use rename" "$one_key" "$mnt/key" rename "$rounds"
-# Over etcd, renaming a cached name suspends the kernel's caching of names in that directory for some seconds (etcd.md).
+# Over etcd, renaming a cached name suspends the kernel's caching of names in that directory for some seconds
+# (etcd-reference.md).
 if is_over_etcd; then within 60 gets_need_only_opens; fi
 if gets_need_only_opens; then
   ok "a read of the unchanged key still needs one FUSE request after the load"

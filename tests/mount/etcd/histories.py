@@ -8,7 +8,7 @@ Each value is written only once, so linearizability can be decided exactly with 
 Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
 An overwrite with `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
-values (fs/doc/etcd.md). Mounts with read permits therefore read only the keys that are replaced by a rename. With
+values (etcd-reference.md). Mounts with read permits therefore read only the keys that are replaced by a rename. With
 TIMED=1 they read all keys, and slow mixed reads are tolerated. Each worker draws its operations from $SEED.
 """
 

@@ -3,6 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
+. "$top/tests/lib/recipe.sh"
 unset S3_SERVER
 start_etcd single && mount_host a compact=0 && mount_host b || exit 1
 mount_store snapshot_interval=1h || exit 1
@@ -29,6 +30,14 @@ spoil() (
     sed -i s/saved/SAVED/ saved && rm type && mkdir type && echo new >type/new && ln type/new new &&
     mv swap1 t && mv swap2 swap1 && mv t swap2 && mv edit1 t && mv edit2 edit1 && mv t edit2 && echo more | tee -a edit? >/dev/null
 )
+
+# ---- the recipe of the guide ----
+ln -s a "$work/kv" && mkdir "$a/app" && echo 80 >"$a/app/port" && echo web >"$a/app/name" || exit 1
+good=$(present) && echo 8o >"$b/app/port" && rm "$b/app/name" || exit 1
+said=$(HOME=$work bash -ec "$(guide=undo.md recipe "Roll a tree back over etcd" | sed "s/ 3m / $good /")")
+is "$? $(cat "$a/app/"{port,name} | xargs)" "0 80 web" "the guide rolls a directory back"
+has "$said" "$(id -un)@" "the guide shows who made the change"
+rm -r "$a/app" || exit 1
 
 # ---- the same results as on one machine ----
 plant "$mnt/app" && "$QUORUMFS" snapshot create -q good "$mnt" && spoil "$mnt/app" || exit 1

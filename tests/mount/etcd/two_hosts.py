@@ -540,7 +540,7 @@ def whole_values(a, b):
 def whole_cached_values(a, b):
     """a reader that takes less than 0.5 s gets whole values during `echo >`, also from the cache"""
     reads, wrong = read_during(a, b, OVERWRITES_AND_RENAMES)
-    # A `>` waits only 0.5 s for a reader of the kernel's cache (etcd.md).
+    # A `>` waits only 0.5 s for a reader of the kernel's cache (etcd-reference.md).
     slow = [
         (got, seconds) for got, seconds in wrong if has_read_permits(b) and isinstance(got, bytes) and seconds >= 0.5
     ]

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Goal: the recipes of fs/doc/undo.md and fs/doc/backup.md work as written. test_documents.sh runs the two that use no
-# snapshot.
+# Goal: the recipes of fs/doc/undo.md work as written. test_documents.sh runs the two that use no snapshot.
 . "$(dirname "$0")/../../lib/documents.sh"
-page=fs/doc/backup.md
+page=fs/doc/undo.md
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 quorumfs mount -q ~/kv || exit 1
-play_section fs/doc/undo.md Example
-passes "the guide to undo fits on one page, apart from its corner cases" \
-  test "$(sed '/covers the corner cases/q' fs/doc/undo.md | wc -w)" -lt 700
+play_section $page Example
+passes "the guide to undo fits on one page, apart from snapshots and backups" \
+  test "$(sed '/^## Take a snapshot/q' $page | wc -w)" -lt 700
 play_section $page "Take a snapshot"
 rmdir ~/kv/.quorumfs/snapshots/before-restore-*
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: each recipe of fs/doc/backup.md fails if it cannot read a file, keeps the previous copy, and grants no rights.
+# Goal: each recipe of fs/doc/undo.md fails if it cannot read a file, keeps the previous copy, and grants no rights.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/recipe.sh"
 export HOME=$work RESTIC_REPOSITORY=$work/kv-restic RESTIC_PASSWORD=secret
 unset XDG_DATA_HOME XDG_CACHE_HOME
-guide=backup.md mnt=$work/kv store=$work/.local/share/quorumfs/default request_timeout_ms=60000
+guide=undo.md mnt=$work/kv store=$work/.local/share/quorumfs/default request_timeout_ms=60000
 mkdir -p "$mnt" "${store%/*}" && mount_store && write_samples "$mnt" old && chmod 6755 "$mnt/small" || exit 1
 
 # backup_with TOOL: prints the part of the recipe that makes a backup with that tool.

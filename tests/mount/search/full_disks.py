@@ -97,7 +97,7 @@ class Trial(harness.Trial):
         self.store = self.enter_context(harness.Mount(self.top, ",".join(options)))
         self.model = Model(has_small_disks=mebibytes < 160)
         self.store.start()
-        for disk in self.disks:  # troubleshooting.md: only then does a new store own the space for its next start.
+        for disk in self.disks:  # disk_space.c: only then does a new store own the space for its next start.
             must("sync", "-f", disk.path)
         self.write("small", 0, 8)
         self.write("large", 0, 300 * KIB)

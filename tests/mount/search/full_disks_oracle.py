@@ -23,7 +23,8 @@ class Model:
         del self.snapshots[name]
         self.has_removed_snapshot = True
 
-    # The exceptions of the next four methods are in troubleshooting.md, under "All disks are full".
+    # The exceptions of the next four methods are in troubleshooting.md, under "All disks are full", and in
+    # replication/disk_space.c.
 
     def check_refused_removal(self, name):
         # "None helps while a named snapshot keeps the deleted files."

@@ -86,7 +86,7 @@ def read_after_change(file, way, mode, size, offset):
         if file.far != file.path and oracle.needs_fstat(way):
             os.fstat(fd)
         if file.far != file.path and way == "mapping":
-            fcntl.flock(fd, fcntl.LOCK_SH)  # etcd.md: a mapping is up to date after its process takes a lock.
+            fcntl.flock(fd, fcntl.LOCK_SH)  # etcd-reference.md: a mapping is up to date after its process takes a lock.
         buffer = buffer_of(bytes(offset + size + len(OLD)))
         count = outcome(WAYS[way], False, fd, buffer, 0)
     return {"call": count, "read": isinstance(count, int) and buffer[:count]}

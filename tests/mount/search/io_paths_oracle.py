@@ -14,7 +14,7 @@ KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 
 def applies(way, mode):
     """Returns False for a combination for which the guides promise nothing."""
-    # troubleshooting.md, "Illegal seek": the daemon does not check the position of io_uring with O_DIRECT.
+    # stuck_position.h: the daemon does not check the position of io_uring with O_DIRECT.
     if way == "uring position" and "DIRECT" in mode:
         return False
     # reference.md, "Notifications and mappings": an older kernel cannot map a descriptor that bypasses the page cache.
@@ -22,7 +22,7 @@ def applies(way, mode):
 
 
 def needs_fstat(way):
-    """etcd.md: to follow a file that another host appends to, call fstat before these ways to read."""
+    """etcd-reference.md: to follow a file that another host appends to, call fstat before these ways to read."""
     return way.split()[0] in ("splice", "sendfile", "copy_file_range", "uring", "aio")
 
 
@@ -40,7 +40,7 @@ def describe(found, expected):
 
 def compare(case, way, found, expected):
     for key in expected:
-        # troubleshooting.md, "Illegal seek": lseek reports the old position.
+        # stuck_position.h: lseek reports the old position.
         if (key, way) != ("position", "uring position") and found[key] != expected[key]:
             raise Fault(f"{case} ({way}): wrong {key}", describe(found[key], expected[key]))
 

@@ -107,7 +107,7 @@ class Trial(harness.Trial):
         harness.counts["power failures"] += 1
 
     def copy(self, tool):
-        """Replaces the store by a copy. As backup.md demands, the copy goes into an empty directory."""
+        """Replaces the store by a copy. As undo.md demands, the copy goes into an empty directory."""
         store = self.store.live / "store"
         original = store.rename(self.home / "original")
         store.mkdir(0o700)

@@ -24,7 +24,7 @@ from watch_and_expiry_oracle import give, is_within, scan, take
 
 SHORT, LONG = 3, 3600  # The times to live. All durations are in seconds.
 GUARD = 1  # No step starts this close to a deadline.
-CLOCK_ERROR = 0.7 if ETCD_OPTIONS else 0.05  # etcd.md, "The store's clock": a store in etcd does not use ours.
+CLOCK_ERROR = 0.7 if ETCD_OPTIONS else 0.05  # etcd-reference.md: a store in etcd has its own clock.
 WAIT_TIMEOUT_S = 60  # An event must arrive within this time.
 DIRECTORIES = ["w/d", "w/e", "w/d/s", "o/d"]
 FILES = ["w/a", "w/b", "w/d/a", "w/d/b", "w/e/a", "w/d/s/a", "o/a", "o/d/a"]
@@ -254,7 +254,7 @@ class Trial(harness.Trial):
             expect("ln", outcome(os.link, self.at(old), self.at(new)), "EMLINK" if file.deadline else None)
             if not file.deadline:
                 self.model.tree[new] = file
-                # scripting.md, "What a watch reports": names that were not looked up count as a loss.
+                # fs/cli/watch/watch.c: names that were not looked up count as a loss.
                 file.was_linked = self.model.has_linked = self.follower.may_lose_events = True
 
     def cp(self, old, new):
@@ -317,7 +317,7 @@ class Trial(harness.Trial):
         self.revive_node()
         if self.mount is self.mounts[0]:
             self.follower.stop()
-            self.follower.may_lose_events = True  # scripting.md: "as after a remount, it fails with `too-old`".
+            self.follower.may_lose_events = True  # scripting.md: after a remount, a watch fails with `too-old`.
         if kills and not ETCD_OPTIONS:  # The session of a killed host would delay the other one.
             self.mount.crash()
         else:

@@ -1,7 +1,7 @@
 """The oracles of watch_and_expiry.py: a mirror that is kept only by events, and a model of names and deadlines.
 
-A tree is a dictionary by relative path. The rules are those of scripting.md, under "Watch for changes" and "The rules
-of expiry".
+A tree is a dictionary by relative path. The rules are those of scripting.md, under "Watch for changes" and "Keys that
+expire".
 """
 
 import collections
