@@ -11,10 +11,7 @@
 #define NO_KEYS NO_SECRET "use s3_key_file=FILE, or $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"
 #define SERVER "https?://([\\w.-]+|\\[[[:xdigit:]:.]+\\])(:[0-9]{1,5})?"
 
-/* Width of the help text in columns, and the column at which the descriptions of the options
- * start. */
-#define HELP_WIDTH 80
-#define HELP_INDENT 24
+#define HELP_WIDTH 80 /* In columns. */
 
 /* The kinds of options. The comment on each kind describes the member of QfsOptions in which
  * such an option is stored. */
@@ -46,7 +43,8 @@ struct QfsOption {
   /* A value that matches the regular expression `secret` contains a credential and is rejected
    * with the message `advice`. */
   const char *secret, *advice;
-  const char *help; /* NULL if the help text does not list the option. */
+  const char *help; /* A description of one line, or NULL if the help text only names the option. */
+  gboolean is_hidden; /* TRUE if the help text omits the option. */
 };
 
 /* The type of the member that set_member writes for each kind. */
@@ -68,85 +66,54 @@ struct QfsOption {
 
 static const QfsOption table[] = {
     {"store", "DIR", LAYOUT(PATH, engine.store),
-     .help = "directory of the store (default: $XDG_DATA_HOME/quorumfs/default, or "
-             "~/.local/share/quorumfs/default)"},
+     .help = "data directory (default: ~/.local/share/quorumfs/default)"},
     {"nodes", "N", LAYOUT(NUMBER, engine.nodes), .range = {QFS_UNIT_COUNT, 1, QFS_NODES_MAX},
-     .help = "number of nodes, 1 to 64 (default: 5)"},
+     .help = "number of nodes (default: 5)"},
     {"replicas", "K", LAYOUT(NUMBER, engine.replicas), .range = {QFS_UNIT_COUNT, 1, QFS_NODES_MAX},
-     .help = "number of copies of each file, 1 to N (default: half of N, rounded up, but 2 of 2); "
-             "if N or K "
-             "changes, data is rebalanced in the background"},
+     .help = "number of copies of each file (default: 3 of 5 nodes)"},
     {"node1", "DIR", LAYOUT(NODE_DIRECTORY, engine.node_dirs),
-     .help = "directory of node 1, for example on another disk, and likewise node2= and so on; "
-             "an existing node is moved"},
+     .help = "directory of node 1, and likewise node2= and so on"},
     {"ephemeral", NULL, LAYOUT(FLAG, ephemeral),
      .help = "use a temporary store that is deleted at unmount"},
 
-    {"existing", NULL, AT(FLAG, engine.existing),
-     .help = "fail if the store does not exist, instead of creating it"},
+    {"existing", NULL, AT(FLAG, engine.existing)},
     {"timeout", "DURATION", AT(NUMBER, engine.timeout_ms),
-     .range = {QFS_UNIT_MILLISECONDS, 100, 600000},
-     .help = "how long an operation waits for unavailable nodes, 100ms to 10m (default: 2s)"},
+     .range = {QFS_UNIT_MILLISECONDS, 100, 600000}},
     {"overwrite_wait", "DURATION", AT(NUMBER, overwrite_wait_ms),
-     .range = {QFS_UNIT_MILLISECONDS, 0, 600000}, .default_value = "200ms",
-     .help = "how long an overwrite with > may take and still be atomic; other opens of the file "
-             "wait for it"},
-    {"direct_reads", NULL, AT(FLAG, direct_reads),
-     .help = "read files of up to 1 MiB without the page cache, so that even a slow reader gets "
-             "one whole value"},
-    {"log", "FILE", AT(PATH, log), .help = "append messages to FILE instead of the system log"},
-    {"metrics", "PORT", AT(ADDRESS, metrics),
-     .help = "serve Prometheus metrics at http://127.0.0.1:PORT/metrics; ADDRESS:PORT selects "
-             "another address, and port 0 any free port"},
-    {"inode_cache", "N", AT(NUMBER, cached_names), .range = {QFS_UNIT_COUNT, 1, G_MAXINT32},
-     .help = "maximum number of files that the kernel keeps cached (default: 131072)"},
-    {"nodiratime", NULL, AT(FLAG, nodiratime)},
-    {"faults", NULL, EMBEDDED(FLAG, engine.faults), .help = "allow fault injection, for tests"},
+     .range = {QFS_UNIT_MILLISECONDS, 0, 600000}, .default_value = "200ms"},
+    {"direct_reads", NULL, AT(FLAG, direct_reads)},
+    {"log", "FILE", AT(PATH, log)},
+    {"metrics", "PORT", AT(ADDRESS, metrics)},
+    {"inode_cache", "N", AT(NUMBER, cached_names), .range = {QFS_UNIT_COUNT, 1, G_MAXINT32}},
+    {"nodiratime", NULL, AT(FLAG, nodiratime), .is_hidden = TRUE},
+    {"faults", NULL, EMBEDDED(FLAG, engine.faults)},
     {"engine", "NAME", AT(ENGINE, is_etcd),
-     .help = "'embedded' keeps the data on this machine (default); 'etcd' lets several hosts "
-             "share a store"},
+     .help = "'embedded' (default), or 'etcd' to share a store between hosts"},
 
     {"endpoints", "URL+URL", ETCD(LIST, endpoints), .form = "^" SERVER "/?(\\+" SERVER "/?)*$",
      .expected = "URLs joined by '+', such as https://a:2379+https://b:2379", .secret = "@",
-     .advice = NO_PASSWORD,
-     .help = "members of the etcd cluster, such as https://a:2379+https://b:2379"},
+     .advice = NO_PASSWORD},
     {"prefix", "PATH", ETCD(TEXT, prefix), .default_value = "/quorumfs",
-     .form = "^(/[^/[:cntrl:]]+)+/?$", .expected = "a path, such as /quorumfs",
-     .help = "key prefix of the store in etcd"},
-    {"cacert", "FILE", ETCD(PATH, cacert),
-     .help = "CA certificate for verifying etcd (default: the system's CA certificates)"},
-    {"cert", "FILE", ETCD(PATH, cert),
-     .help = "client certificate; its common name is the etcd user"},
+     .form = "^(/[^/[:cntrl:]]+)+/?$", .expected = "a path, such as /quorumfs"},
+    {"cacert", "FILE", ETCD(PATH, cacert)},
+    {"cert", "FILE", ETCD(PATH, cert)},
     {"key", "FILE", ETCD(PATH, key), .secret = "-----BEGIN",
-     .advice = NO_SECRET "give the path of the key file instead",
-     .help = "private key of the client certificate"},
+     .advice = NO_SECRET "give the path of the key file instead"},
     {"login", "NAME", ETCD(TEXT, user), .form = "^[^[:cntrl:]]+$", .expected = "a user name",
-     .secret = ":", .advice = NO_PASSWORD, .help = "log in to etcd as this user, with a password"},
-    {"password_file", "FILE", ETCD(PATH, password_file),
-     .help = "read the password from FILE (default: use $QUORUMFS_ETCD_PASSWORD)"},
+     .secret = ":", .advice = NO_PASSWORD},
+    {"password_file", "FILE", ETCD(PATH, password_file)},
     {"s3", "URL", ETCD(TEXT, s3_url), .form = "^s3\\+" SERVER "(/[\\w-][\\w.-]*)+/?$",
      .expected = "s3+https://HOST/BUCKET[/FOLDER], with letters, digits, '-', '_' and '.' in names",
-     .secret = "[@?]", .advice = NO_KEYS,
-     .help = "object store for large files, as s3+https://HOST/BUCKET[/FOLDER]; without it, a "
-             "file holds at most 8 MiB of data"},
+     .secret = "[@?]", .advice = NO_KEYS},
     {"s3_region", "NAME", ETCD(TEXT, s3_region), .form = "^[\\w.-]+$",
-     .expected = "a region, such as us-east-1",
-     .help = "region of the bucket (default: $AWS_REGION, or us-east-1)"},
-    {"s3_cacert", "FILE", ETCD(PATH, s3_cacert),
-     .help = "CA certificate for verifying the object store (default: the system's CA "
-             "certificates)"},
-    {"s3_key_file", "FILE", ETCD(PATH, s3_key_file), .secret = "^[\\w-]+:", .advice = NO_KEYS,
-     .help = "read the credentials from FILE, as KEY:SECRET (default: use $AWS_ACCESS_KEY_ID and "
-             "$AWS_SECRET_ACCESS_KEY)"},
-    {"read_leases", NULL, ETCD(FLAG, read_leases),
-     .help = "serve repeated reads from this host's cache; writers on other hosts then wait for "
-             "this host"},
+     .expected = "a region, such as us-east-1"},
+    {"s3_cacert", "FILE", ETCD(PATH, s3_cacert)},
+    {"s3_key_file", "FILE", ETCD(PATH, s3_key_file), .secret = "^[\\w-]+:", .advice = NO_KEYS},
+    {"read_leases", NULL, ETCD(FLAG, read_leases)},
     {"stale_reads", "DURATION", ETCD(NUMBER, stale_reads_ms),
-     .range = {QFS_UNIT_MILLISECONDS, 0, 3600000}, .default_value = "0",
-     .help =
-         "allow reads to return cached data up to this age, also while etcd is down; requires ro"},
+     .range = {QFS_UNIT_MILLISECONDS, 0, 3600000}, .default_value = "0"},
     {"lease", "DURATION", ETCD(NUMBER, lease_s), .range = {QFS_UNIT_SECONDS, 2, 3600},
-     .default_value = "10s", .help = "time after which an unreachable host loses its locks"},
+     .default_value = "10s"},
 };
 
 GQuark qfs_options_error_quark(void) {
@@ -428,33 +395,32 @@ void qfs_option_clear_all(QfsOptions *options) {
 
 /* ---- The help text, which the shell completions parse ---- */
 
-static void append_entry(GString *out, const char *term, const char *help,
-                         const char *default_value) {
-  g_autofree char *text = default_value != NULL
-                              ? g_strdup_printf("%s (default: %s)", help, default_value)
-                              : g_strdup(help);
-  /* Split the text into words for wrapping, but keep "(default:" together with the word after
-   * it. */
-  g_auto(GStrv) words = g_regex_split_simple("(?<!default:) ", text, 0, 0);
-  g_string_append_printf(out, "  %-*s", HELP_INDENT - 3, term);
-  gsize column = strlen(term) + 4 > HELP_INDENT ? HELP_WIDTH : HELP_INDENT - 1;
-  for (char **word = words; *word != NULL; word++) {
-    if (column + 1 + strlen(*word) > HELP_WIDTH) {
-      g_string_append_printf(out, "\n%*s", HELP_INDENT - 1, "");
-      column = HELP_INDENT - 1;
-    }
-    g_string_append_printf(out, " %s", *word);
-    column += 1 + strlen(*word);
-  }
-  g_string_append_c(out, '\n');
+/* Appends `term` to a list that is separated by commas. The list starts after a newline, and its
+ * last line is left open. No line ends with a comma, which a completion would take for a part of the
+ * term. */
+static void append_term(GString *out, const char *term) {
+  const gsize column = strlen(strrchr(out->str, '\n') + 1);
+  if (column == 0)
+    g_string_append(out, "  ");
+  else
+    g_string_append(out, column + 2 + strlen(term) > HELP_WIDTH ? "\n  " : ", ");
+  g_string_append(out, term);
 }
 
-static void append_options(GString *out, gboolean describes_store, gboolean is_for_etcd) {
+static void append_described_options(GString *out) {
   for (const QfsOption *option = table; option < table + G_N_ELEMENTS(table); option++)
-    if (option->help != NULL && option->describes_store == describes_store &&
+    if (option->help != NULL) {
+      g_autofree char *term = g_strjoin("=", option->name, option->argument, NULL);
+      g_string_append_printf(out, "  %-11s  %s\n", term, option->help);
+    }
+}
+
+static void append_other_options(GString *out, gboolean is_for_etcd) {
+  for (const QfsOption *option = table; option < table + G_N_ELEMENTS(table); option++)
+    if (option->help == NULL && !option->is_hidden &&
         (option->scope == QFS_FOR_ETCD) == is_for_etcd) {
       g_autofree char *term = g_strjoin("=", option->name, option->argument, NULL);
-      append_entry(out, term, option->help, option->default_value);
+      append_term(out, term);
     }
 }
 
@@ -479,45 +445,34 @@ char *qfs_options_syntax(const char *name) {
   return qfs_setting_find(name, &setting) ? setting_term(&qfs_setting_table[setting], FALSE) : NULL;
 }
 
-static void append_settings(GString *out, gboolean as_mount_options) {
-  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
-    const QfsSettingInfo *info = &qfs_setting_table[i];
-    g_autofree char *term = setting_term(info, as_mount_options),
-                    *default_value = qfs_unit_format(info->range.unit, info->default_value);
-    g_autofree char *help =
-        g_strconcat(info->scope == QFS_SETTING_OF_ETCD ? "with etcd: " : "", info->help, NULL);
-    append_entry(out, term, help, default_value);
-  }
-}
-
 char *qfs_options_settings_help(void) {
   GString *out = g_string_new(NULL);
-  append_settings(out, FALSE);
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    const QfsSettingInfo *info = &qfs_setting_table[i];
+    g_autofree char *term = setting_term(info, FALSE);
+    g_string_append_printf(out, "  %-26s  %s%s\n", term,
+                           info->scope == QFS_SETTING_OF_ETCD ? "etcd: " : "", info->help);
+  }
   return g_string_free(out, FALSE);
 }
 
 char *qfs_options_help(void) {
-  GString *out = g_string_new(
-      "Mount options are separated by commas; write a comma in a value as '\\,'.\n" QFS_UNITS_HELP
-      "\nThe store and its layout (an existing store remembers its layout):\n");
-  append_options(out, TRUE, FALSE);
-  g_string_append(out, "\nSettings, which are saved in the store (see 'quorumfs config'):\n");
-  append_settings(out, TRUE);
-  g_string_append(out, "\nOptions for this mount only:\n");
-  append_options(out, FALSE, FALSE);
-  append_entry(out, "allow_other, allow_root, ro, noexec, nosuid, nodev, fsname=NAME, ...",
-               "as for any FUSE filesystem", NULL);
-  append_entry(out, "noatime, relatime",
-               "whether reads set access times; a new store saves its choice, by default noatime",
-               NULL);
-  append_entry(out, "debug", "log a trace of requests, messages and transitions", NULL);
-  append_entry(out, "allow_suid, allow_dev",
-               "let set-user-ID bits or device files take effect; engine=etcd refuses allow_suid",
-               NULL);
-  g_string_append(
-      out, "\nOptions for engine=etcd (see etcd.md). This engine has no layout options, and\n"
-           "an option never overrides a saved setting. Its defaults include timeout=5s and\n"
-           "noatime.\n");
-  append_options(out, FALSE, TRUE);
-  return g_string_free(out, FALSE);
+  /* Options that options.c handles or passes on to FUSE. */
+  static const char *const general[] = {"allow_other", "allow_root", "allow_suid",  "allow_dev",
+                                        "ro",          "noexec",     "nosuid",      "nodev",
+                                        "noatime",     "relatime",   "fsname=NAME", "debug"};
+  GString *out = g_string_new("Mount options, separated by commas:\n");
+  append_described_options(out);
+  g_string_append(out, "Settings, which the store saves (see 'quorumfs config --help'):\n");
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    g_autofree char *term = setting_term(&qfs_setting_table[i], TRUE);
+    append_term(out, term);
+  }
+  g_string_append(out, "\nFor this mount only:\n");
+  append_other_options(out, FALSE);
+  for (gsize i = 0; i < G_N_ELEMENTS(general); i++)
+    append_term(out, general[i]);
+  g_string_append(out, "\nFor engine=etcd:\n");
+  append_other_options(out, TRUE);
+  return g_string_free(g_string_append_c(out, '\n'), FALSE);
 }

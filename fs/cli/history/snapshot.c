@@ -132,23 +132,9 @@ static gboolean check_arguments(char **arguments) {
 int cli_snapshot(int argc, char **argv) {
   static const CliUsage usage = {
       .arguments = "{create NAME | list | delete NAME} [PATH]",
-      .summary = "Create, list or delete snapshots, which are read-only views of the whole store.\n"
-                 "A named snapshot stays until you delete it. Automatic snapshots expire, and so\n"
-                 "do those that 'quorumfs restore' takes.",
-      .description = CLI_HELP_PATH CLI_HELP_PATH_FIRST
-      "\n"
-      "A new NAME cannot be 'now', 'previous', an age such as 2h, or trash-N-M.\n"
-      "\n"
-      "The list shows the disk space of the replaced or deleted data that each snapshot\n"
-      "holds. Several snapshots may hold the same data.\n"
-      "\n"
-      "The files of a snapshot are in .quorumfs/snapshots/NAME at the top of the mount.\n"
-      "'quorumfs restore' and 'quorumfs undelete' bring them back.\n"
-      "\n"
-      "Exit status:\n"
-      "  0  success\n"
-      "  1  failure\n"
-      "  2  usage error, or no store could be chosen",
+      .summary = "Create, list or delete snapshots, which are read-only views of the whole store.",
+      .description = "A snapshot that you create stays until you delete it. Its files are in\n"
+                     ".quorumfs/snapshots/NAME at the top of the mount.\n\n" CLI_HELP_PATH,
       .min = 0,
       .max = 3,
   };

@@ -1,5 +1,9 @@
 /* umount.c - the `quorumfs umount` command. It unmounts a store and waits until the daemon has
- * closed it, so that the next mount does not find the store locked. */
+ * closed it, so that the next mount does not find the store locked.
+ *
+ * A bind mount would keep the store open. The command therefore refuses while a subdirectory is
+ * bind-mounted. If the whole store is, it unmounts first and then reports that.
+ */
 #include "fs/cli/common/cli.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/mount_users.h"
@@ -389,16 +393,10 @@ int cli_umount(int argc, char **argv) {
       .arguments = "[MOUNTPOINT]",
       .summary =
           "Unmount a store and wait until its daemon has closed it. This also cleans up the\n"
-          "mount of a crashed daemon, and stops any 'quorumfs watch' on the store. For a\n"
-          "store other than the default one, it prints the command that mounts it again.",
+          "mount of a crashed daemon.",
       .description =
           "The default MOUNTPOINT is $QUORUMFS, or else the mount that contains the working\n"
-          "directory, or else your only mount.\n"
-          "\n"
-          "Exit status:\n"
-          "  0  the store was unmounted\n"
-          "  1  failure, or a bind mount keeps the store open\n"
-          "  2  usage error, or no store could be chosen",
+          "directory, or else your only mount.\n",
       .min = 0,
       .max = 1,
   };

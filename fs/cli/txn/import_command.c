@@ -2,6 +2,9 @@
  *
  * It checks all input and the names in the store first. It then creates the directories, stores the values
  * in transactions of neighbouring keys, and creates the symbolic links last.
+ *
+ * Of Consul's and etcd's keys, a leading '/' is removed, and an empty one that ends in '/' is a
+ * directory. An existing file keeps its ACL if the input has the mode that `get` prints for it.
  */
 #include "fs/cli/txn/batch.h"
 #include "fs/cli/txn/import_tree.h"
@@ -15,21 +18,13 @@
 static const CliUsage usage = {
     .arguments = "DIR [FILE]",
     .summary = "Store the keys of FILE, or of standard input, below DIR in a mounted store.\n"
-               "The input is the output of one of these commands:\n"
-               "\n"
+               "The input is the output of one of these commands:\n\n"
                "  quorumfs get --json --recursive DIR\n"
                "  consul kv export PREFIX\n"
                "  etcdctl get --prefix PREFIX -w json",
-    .description = "Modes and deadlines are kept. Existing keys are replaced, and others stay.\n"
-                   "All input is checked first. If a name cannot be a file, nothing is changed;\n"
-                   "--dry-run --json prints the input as lines that you can correct with jq.\n"
-                   "The import is not atomic, but it can be repeated.\n"
-                   "\n"
-                   "Exit status:\n"
-                   "  0  the keys were stored\n"
-                   "  1  the import failed, and nothing was changed\n"
-                   "  2  usage error, malformed input, or a path outside a store\n"
-                   "  4  the import failed, and a part of it may have been stored",
+    .description =
+        "Keys of the same name are replaced, and others stay. The import is not atomic;\n"
+        "if it is interrupted, run it again.\n",
     .min = 1,
     .max = 2,
 };

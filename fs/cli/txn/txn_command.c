@@ -1,4 +1,8 @@
-/* txn_command.c - the `quorumfs txn` command, which checks and changes several keys at once. */
+/* txn_command.c - the `quorumfs txn` command, which checks and changes several keys at once.
+ *
+ * A check needs the permission to read its key. Only the owner can change the mode of an existing
+ * key, and may then also replace a read-only value.
+ */
 #include "fs/cli/txn/import_tree.h"
 #include "fs/cli/txn/txn.h"
 
@@ -13,26 +17,14 @@ static const CliUsage usage = {
     .arguments = "DIR [STEP...]",
     .summary = "Check and change up to 64 keys at once: all steps take effect, or none does.\n"
                "Each KEY is relative to DIR, a directory in a store. Options precede DIR.\n"
-               "\n"
-               "Steps:\n"
+               "Steps (without any, JSON lines are read from standard input):\n"
                "  check KEY T        require the timestamp T; 0 requires the key to be absent\n"
-               "  put KEY VALUE      set the value, as 'quorumfs put' does\n"
+               "  put KEY VALUE      set the value\n"
                "  load KEY FILE      set the value from a file, or from standard input for '-'\n"
                "  delete KEY         delete the key, which may be absent\n"
                "  ttl KEY DURATION   let the key that is put expire\n"
                "  mode KEY OCTAL     give the key that is put these permissions",
-    .description = "Without steps, standard input has lines of JSON, as 'quorumfs get --json\n"
-                   "--recursive' prints them. A line may also have delete, if_timestamp or ttl.\n"
-                   "\n"
-                   "A value may have 64 KiB, and all values 512 KiB. Absent keys may lie in 16\n"
-                   "directories. Missing parent directories are created first, and stay.\n"
-                   "\n"
-                   "Exit status:\n"
-                   "  0  all steps were applied\n"
-                   "  1  the transaction failed, and no key was changed\n"
-                   "  2  usage error, malformed input, or a path outside a store\n"
-                   "  3  a check failed, and no key was changed\n"
-                   "  4  all steps or none may have been applied, as after a timeout",
+    .description = "Limits: 64 KiB per value, 512 KiB in all, and absent keys in 16 directories.\n",
     .min = 1,
     .max = G_MAXINT,
     .runs_command = TRUE,

@@ -27,7 +27,7 @@ offers_fish() {
 }
 
 commands=$("$QUORUMFS" --help | sed -n '/^Keys:/,/^Options:/s/^  \([a-z]*\) .*/\1/p')
-mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^Exit status/s/^  \([a-z_0-9]*\).*/\1/p')
+mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,$s/^  //p' | sed 's/  .*//; s/=[^,]*//g; s/,//g')
 passes "--help lists commands and mount options" \
   test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
 # missing OFFERED WANTED...: prints the wanted words that are not offered. It ignores a list prefix and any text from
