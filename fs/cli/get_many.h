@@ -1,6 +1,14 @@
 /* get_many.h - the forms of `quorumfs get --json` that read many keys at one point in time, and
  * the JSON lines that they print.
  *
+ * Each key gets one line. A directory precedes its entries, whose names are in byte order, and
+ * links inside a tree are not followed. An output that is cut short ends inside a line, so that the
+ * next program in a pipeline fails too.
+ *
+ * Writers do not wait for the command. It fails if the versions that they replace meanwhile exceed
+ * 64 MiB, not counting the data of large values, or if it keeps such data from being freed on a
+ * full disk. It reads 24 MiB ahead, so a slow consumer matters only for longer outputs.
+ *
  * Threading: call these functions from the main thread only.
  */
 #pragma once

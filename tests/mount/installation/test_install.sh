@@ -10,10 +10,12 @@ passes "the program is installed" test -x "$prefix/bin/quorumfs"
 has "$("$prefix/bin/quorumfs-extract" --help)" "STORE DESTINATION" "quorumfs-extract is installed"
 is "$(find "$root" -name 'quorumfs.1*' | wc -l)" 1 "the man page is installed"
 pages_named() { sed -n 's/^\.I \(\/.*\.md\)$/\1/p' "$1/share/man/man1/quorumfs.1" | sort -u; } # PREFIX
-is "$(pages_named "$prefix")" "$(cd "$root" && find . -name '*.md' | sed 's/^\.//' | sort)" \
-  "the man page gives the installed path of every guide"
+is "$(pages_named "$prefix")" "$(cd "$root" && find . -name README.md | sed 's/^\.//')" \
+  "the man page gives the installed path of the index of the guides"
+index=$("$QUORUMFS" --help | grep -o 'share/[a-z/]*README\.md')
+passes "--help gives that path below the prefix" test -f "$prefix/$index"
 for page in "$top"/fs/doc/*.md; do
-  has "$("$QUORUMFS" --help)" "${page##*/}" "--help mentions the guide ${page##*/}"
+  [ "${page##*/}" = README.md ] || has "$(cat "$prefix/$index")" "${page##*/}" "the index lists the guide ${page##*/}"
 done
 is "$(basename "$(readlink "$prefix/sbin/mount.fuse.quorumfs")")" quorumfs \
   "mount.fuse.quorumfs is installed as a link to the program"
@@ -50,8 +52,8 @@ has "$(hardening_of "$work/any") $(cc -O2 -dM -E - </dev/null | grep FORTIFY)" _
 cp -p "$QUORUMFS" "$build"/quorumfs-{etcd,metrics}.so "$work/any"
 passes "meson install succeeds with another prefix" env DESTDIR="$work/there" meson install -C "$work/any" --no-rebuild
 any=$work/there/opt/any
-is "$(pages_named "$any")" "$(cd "$work/there" && find . -name '*.md' | sed 's/^\.//' | sort)" \
-  "with another prefix, the man page gives the right paths of the guides"
+is "$(pages_named "$any")" "$(cd "$work/there" && find . -name README.md | sed 's/^\.//')" \
+  "with another prefix, the man page gives the right path of the index"
 is "$(program_of_unit "$any")" /opt/any/bin/quorumfs \
   "with another prefix, the systemd unit has the right path of the program"
 is "$(readlink "$any/sbin/mount.fuse.quorumfs")" /opt/any/bin/quorumfs \
