@@ -158,9 +158,13 @@ check_what_is_shown() {
 
   as 4002 "$q" put -q "$a/app/lease" one && as 4002 "$q" put -q "$a/app/lease" two
   as 4003 setfattr -n user.quorumfs.expires -v 1000000000 "$a/app/lease"
-  is "$("$q" watch --json --since "$token" -n 4 "$b/app/lease" 2>/dev/null | tail -1 | jq -c '[.expired, .author]')" '[true,null]' \
-    "the event of an expiry says so, and names no user"
-  is "$("$q" log "$b/app/lease" 2>/dev/null | awk 'NR == 2 { print $(NF - 2), $(NF - 1) }')" "removed expiry" "so does log"
+  is "$("$q" watch --json --since "$token" -n 4 "$b/app/lease" 2>/dev/null | tail -1 | jq -c '[.expired, .author]')" \
+    '[true,null]' "the event of an expiry says so, and names no user"
+  is "$("$q" log "$b/app/lease" 2>/dev/null | awk 'NR == 2 { print $(NF - 2), $(NF - 1) }')" "removed expiry" \
+    "so does log"
+  mkdir -m 777 "$a/shared" && as 4001 touch "$a/shared/file" && as 4002 rm -f "$a/shared/file"
+  is "$(log_of "$a/shared" | cut -d ' ' -f 1 | cut -d = -f 2)" none \
+    "log does not blame the maker of a directory for a change of its names"
 }
 
 # check_what_lasts FUNCTION: the function mounts the store again.
