@@ -66,8 +66,11 @@ typedef struct {
   guint64 lines; /* Number of lines before this place, including discarded ones. */
 } QfsEventsPosition;
 
-/* Calls qfs_events_start_at for a descriptor of .quorumfs/events whose offset is 0. */
-#define QFS_IOCTL_EVENTS_START _IOWR('q', 3, QfsEventsPosition)
+/* Calls qfs_events_start_at for a descriptor of .quorumfs/events whose offset is 0. The number
+ * changes with the form of the lines, so that no command misreads them. A daemon that is still running
+ * from before an upgrade knows only the second one, whose lines have no authors. */
+#define QFS_IOCTL_EVENTS_START _IOWR('q', 5, QfsEventsPosition)
+#define QFS_IOCTL_EVENTS_START_WITHOUT_AUTHORS _IOWR('q', 3, QfsEventsPosition)
 
 typedef struct QfsEvents QfsEvents;
 typedef struct QfsEventsReader QfsEventsReader;
