@@ -19,7 +19,8 @@ static void try_options(const char *text) {
   if (!qfs_options_add(options, text, NULL) || !qfs_options_finish(options, NULL) ||
       !qfs_options_resolve_counts(options, NULL))
     return;
-  g_autofree char *others = qfs_options_others(options), *fuse = qfs_options_fuse_string(options);
+  g_autofree char *others = qfs_options_others(options),
+                  *fuse = qfs_options_fuse_string(options, 255);
   g_assert_true(qfs_options_add(again, others, NULL) && qfs_options_finish(again, NULL));
   g_autofree char *others_again = qfs_options_others(again);
   g_assert_cmpstr(others_again, ==, others);

@@ -139,7 +139,7 @@ static void test_commas_and_backslashes_can_be_escaped(void) {
   g_autoptr(QfsOptions) options = parse("store=/a\\,b\\\\c d,fsname=x\\,y");
   g_assert_cmpstr(options->engine.store, ==, "/a,b\\c d");
   g_assert_true(options->fsname_given);
-  g_autofree char *fuse = qfs_options_fuse_string(options);
+  g_autofree char *fuse = qfs_options_fuse_string(options, 255);
   g_assert_nonnull(strstr(fuse, "fsname=x\\,y"));
 }
 
@@ -157,13 +157,13 @@ static void test_relative_paths_become_absolute(void) {
 static void test_libfuse_options_are_passed_on(void) {
   g_autoptr(QfsOptions) options =
       parse("store=/a\\,b,allow_other,ro,noexec,nosuid,nodev,noatime,default_permissions");
-  g_autofree char *fuse = qfs_options_fuse_string(options);
+  g_autofree char *fuse = qfs_options_fuse_string(options, 255);
   g_assert_true(options->allow_other);
   g_assert_cmpstr(fuse, ==, "fsname=/a\\,b,allow_other,ro,noexec,nosuid,nodev,noatime");
   for (int length = 255; length <= 256; length++) {
     g_autofree char *list = g_strdup_printf("store=/a/%0*d", length - 3, 0);
     g_autoptr(QfsOptions) with_long_path = parse(list);
-    g_autofree char *name = qfs_options_fuse_string(with_long_path);
+    g_autofree char *name = qfs_options_fuse_string(with_long_path, 255);
     g_assert_cmpstr(name + strlen("fsname="), ==,
                     length == 255 ? list + strlen("store=") : "quorumfs");
   }
