@@ -167,7 +167,7 @@ gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes
 static gboolean check_log(const QfsFileWatch *watch, GError **error) {
   struct stat st;
   return watch->log_fd < 0 || fstat(watch->log_fd, &st) != 0 || st.st_nlink != 0 ||
-         qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, QFS_CAUSE(MODIFIED),
+         qfs_replica_fail(error, QFS_REPLICA_ERROR_IO, QFS_CAUSE(OTHER),
                           "another program deleted the write-ahead log");
 }
 

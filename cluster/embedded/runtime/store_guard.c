@@ -73,8 +73,14 @@ static gboolean write_conf(QfsStoreGuard *self, GError **error) {
   g_mutex_lock(&self->lock);
   g_autofree char *text = g_strdup(self->conf);
   g_mutex_unlock(&self->lock);
-  const gboolean ok = qfs_store_conf_from_text(self->dir, text, &conf, error) &&
-                      qfs_store_conf_write_file(self->dir, &conf, error);
+  g_autoptr(GError) failure = NULL;
+  const gboolean ok = qfs_store_conf_from_text(self->dir, text, &conf, &failure) &&
+                      qfs_store_conf_write_file(self->dir, &conf, &failure);
+  /* GLib has no code for an exceeded quota, but leaves errno. */
+  if (g_error_matches(failure, G_FILE_ERROR, G_FILE_ERROR_FAILED) && errno == EDQUOT)
+    qfs_replica_fail(error, QFS_REPLICA_ERROR_NO_SPACE, QFS_CAUSE(QUOTA), "%s", failure->message);
+  else if (!ok)
+    g_propagate_error(error, g_steal_pointer(&failure));
   qfs_store_conf_clear(&conf);
   return ok;
 }
