@@ -110,6 +110,7 @@ GArray *etcd_rows_new(void);
 typedef struct {
   EtcdOutcome outcome;
   const char *reason; /* A one-line error message without secrets, unless the outcome is ETCD_OK. */
+  gboolean is_denied; /* The request has failed because the etcd user lacks a right. */
   gboolean succeeded; /* All conditions of the transaction held. */
   gint64 revision;    /* etcd's revision after the transaction. */
   GPtrArray *ranges;  /* One array of EtcdRow for each GET in the branch that ran, in order. */
