@@ -11,7 +11,7 @@ passes "the temporary store is removed when the command exits" is_clean
 mount_store nodes=1 || exit 1
 is "$("$QUORUMFS" with -o timeout=30000ms sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' \
   "$QUORUMFS")" 5 "inside 'quorumfs with', commands without a path use the temporary store"
-is_empty "$(set -o pipefail && "$QUORUMFS" with sh -c 'unset QUORUMFS; "$0" nodes 2>&1' "$QUORUMFS" |
+is_empty "$(set -o pipefail && "$QUORUMFS" with sh -c 'unset QUORUMFS; "$0" nodes 2>&1 || :' "$QUORUMFS" |
   matching -F "$TMPDIR")" "without \$QUORUMFS, commands without a path ignore temporary stores"
 unmount_store
 "$QUORUMFS" with sh -c 'exit 7'

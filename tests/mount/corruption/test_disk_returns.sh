@@ -47,7 +47,7 @@ unmount_store
 # The daemon's lock file would keep the dead filesystem in use, so the store's directory moves to another disk.
 store=$work/outside mount_store "$(for i in {1..5}; do echo "node$i=$store/node-$i"; done | paste -sd ,)" || exit 1
 for round in 1 2; do outage "same device $round" same; done
-is_empty "$(find "$store" -name 'replica.damaged*')" "no replica was set aside"
+is_empty "$(find "$store" -ignore_readdir_race -name 'replica.damaged*')" "no replica was set aside"
 
 unmount_store
 store=$work/outside mount_store

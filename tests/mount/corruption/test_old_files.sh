@@ -60,7 +60,8 @@ remainders() { find "$1" -name replica.db -printf '%P %s\n' | sort | awk '{ prin
 mount_store && unmount_store || exit 1
 passes "a copy that was mounted as often as its original has other lengths" \
   test "$(remainders "$store")" != "$(remainders "$work/mirror")"
-is_empty "$(touch "$work/now" && find "$store" -newer "$work/now")" "no file of the store has a time in the future"
+is_empty "$(touch "$work/now" && find "$store" -ignore_readdir_race -newer "$work/now")" \
+  "no file of the store has a time in the future"
 
 # The unmounted store's WALs keep their blocks, but their frames must not be applied to the restored databases.
 restore old

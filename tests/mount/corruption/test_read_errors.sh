@@ -12,7 +12,7 @@ is_intact() { read_all value && cmp "${1:-$work/data}" "$mnt/file"; }
 survives() { # NAME [OPTIONS [FILE]]
   mount_store "${2-}"
   passes "$1: all files are intact" is_intact "${3-}"
-  is_empty "$(find "$store" -name 'replica.damaged*')" "$1: no replica was set aside"
+  is_empty "$(find "$store" -ignore_readdir_race -name 'replica.damaged*')" "$1: no replica was set aside"
   passes "$1: a scrub finds no loss" "$QUORUMFS" scrub "$mnt"
   unmount_store
 }
@@ -81,7 +81,8 @@ has "$("$QUORUMFS" mount -q -o "${moves}store=$store" "$mnt" 2>&1)" "may hold th
 fault r $EIO "*/*-[45]/replica.db*" 12 100000 # The outage begins on the way, and hits the copies too.
 "$QUORUMFS" mount -q -o "${moves}store=$store" "$mnt" 2>/dev/null && "$QUORUMFS" umount -q "$mnt"
 fault -
-is_empty "$(find "$work" -path '*/moved-*/replica.db')" "a refused move leaves no copy that a later one could adopt"
+is_empty "$(find "$work" -ignore_readdir_race -path '*/moved-*/replica.db')" \
+  "a refused move leaves no copy that a later one could adopt"
 survives "a move" "${moves%,}"
 
 start

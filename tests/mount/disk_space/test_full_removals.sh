@@ -63,7 +63,7 @@ files create small:400
 unmount_store
 mv "$store" "$disk/original" && cp -a --sparse=always "$disk/original" "$store" && rm -r "$disk/original"
 mount_store || exit 1
-is_empty "$(set -o pipefail && find "$store" -name replica.db -printf '%S\n' | awk '$1 < 1')" \
+is_empty "$(set -o pipefail && find "$store" -ignore_readdir_race -name replica.db -printf '%S\n' | awk '$1 < 1')" \
   "a mount allocates the reserve of a sparse copy"
 is_empty "$(files remove "$disk/other")" "that reserve serves removals"
 

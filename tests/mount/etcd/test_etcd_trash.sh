@@ -63,8 +63,10 @@ has "$("$QUORUMFS" get --at 1h "$b/replaced" 2>&1)" "choose one" "get --at 1h of
 # ---- the entries expire ----
 rm -r "$b/tree" "$b/clock"
 "$QUORUMFS" config "$b" history=1s >/dev/null 2>&1
-is_empty() { [ "$(count_objects) $(count_keys data/t)$(count_keys data/u)$(count_keys data/g/hold)" = "$empty 000" ]; }
-within 120 is_empty
+has_no_data() {
+  [ "$(count_objects) $(count_keys data/t)$(count_keys data/u)$(count_keys data/g/hold)" = "$empty 000" ]
+}
+within 120 has_no_data
 is $? 0 "when the entries have expired, the bucket holds no blobs"
 fails_with 1 "it has expired" "undelete says that the tree is gone" "$QUORUMFS" undelete "$b/tree"
 

@@ -106,7 +106,8 @@ check_events() {
   wrong=$(jq -rs "reduce (.[] | select(.key)) as \$event ([];
       if \$event.key | startswith(\"marks/\") then . + [{mark: \$event.key[6:], seen: []}]
       elif length > 0 then .[-1].seen += [\$event.author | $word] else . end)
-    | (map(select(.mark | contains(\"@\"))) | length), (.[] | select((.mark | contains(\"@\")) and (.seen | unique) != [.mark]))" "$1")
+    | (map(select(.mark | contains(\"@\"))) | length),
+      (.[] | select((.mark | contains(\"@\")) and (.seen | unique) != [.mark]))" "$1")
   is "$wrong" "$turn" "each event of $turn turns names its caller"
 }
 
@@ -146,7 +147,8 @@ check_what_is_shown() {
   is "$("$q" get --json --at previous "$b/app/shown" 2>/dev/null | jq -r .author.user)" "$(id -nu 1)" "and get --json"
   is "$("$q" watch --since "$token" -n 2 --exec 'echo $QUORUMFS_AUTHOR' "$b/app/shown" | xargs)" \
     "$(id -nu 1)$at 4001$at" "and watch --exec"
-  is "$("$q" watch --since "$token" -n 1 "$b/app/shown" | cut -d ' ' -f 4-)" "put app/shown" "plain lines show no author"
+  is "$("$q" watch --since "$token" -n 1 "$b/app/shown" | cut -d ' ' -f 4-)" "put app/shown" \
+    "plain lines show no author"
   is "$(grep -a app/shown "$b/.quorumfs/events" | cut -d ' ' -f 3- | xargs)" "put app/shown put app/shown" \
     "nor does the file of events"
 

@@ -119,8 +119,8 @@ takes_all() { leave 5 "other$RANDOM"; is_suspended; }
 passes "status says when the disk has no space for history" within 60 takes_all
 warns() { takes_all && "$QUORUMFS" status "$mnt" | sed -n 1p | grep -q "warning: the trash is suspended"; }
 passes "the first line of status warns of that" within 60 warns
-is_empty() { takes_all && [ "$(newest)" = null ]; }
-passes "all automatic snapshots are deleted then" within 60 is_empty
+has_no_snapshot() { takes_all && [ "$(newest)" = null ]; }
+passes "all automatic snapshots are deleted then" within 60 has_no_snapshot
 fails_with 1 "history was shortened" "undelete says why it finds no snapshot" "$QUORUMFS" undelete "$mnt/third"
 rm "$disk"/other*
 passes "history resumes when the disk has space again" within 60 not is_suspended

@@ -62,7 +62,7 @@ is "$(cd "$any" && find . -type f | sort)" "$(cd "$prefix" && find . -type f | s
   "another prefix gets the same files as the default prefix"
 
 passes "ninja uninstall succeeds" ninja -C "$work/any" uninstall
-is_empty "$(find "$work" -path "$work/there/*" ! -type d)" "uninstalling leaves no file behind"
+is_empty "$(find "$work" -ignore_readdir_race -path "$work/there/*" ! -type d)" "uninstalling leaves no file behind"
 
 # Tests mount(8) in a private mount namespace, in which /sbin contains the link to the mount helper.
 try_mount8() {
