@@ -27,28 +27,28 @@ class Model:
     # replication/disk_space.c.
 
     def check_refused_removal(self, name):
-        # "None helps while a named snapshot keeps the deleted files."
+        # A removal frees nothing while a named snapshot keeps the deleted files.
         is_kept = any(
             kept == name or self.files.get(kept) != content
             for files in self.snapshots.values()
             for kept, content in files.items()
         )
-        # "On a small full disk, `rm` can also fail after repeated crashes or after the removal of a snapshot."
+        # On a small full disk, `rm` can also fail after repeated crashes or after the removal of a snapshot.
         is_worn = self.has_small_disks and (self.crashes > 1 or self.has_removed_snapshot)
         require(is_kept or is_worn, "a file cannot be removed", name)
 
     def may_need_space(self):
-        # "After several disks have filled during writes, any restart can need free space".
+        # After several disks have filled during writes, any restart can need free space.
         return len(self.filled_during_writes) > 1
 
     def may_need_space_after(self, ending, is_full, log):
         """`log` is that of the failed start alone."""
-        # "After any power failure, a node on a full disk can also fail with `cannot rewrite chunk data`."
+        # After any power failure, a node on a full disk can also fail with `cannot rewrite chunk data`.
         cannot_rewrite = ending == "power failure" and is_full and "cannot rewrite chunk data" in log
         return self.may_need_space() or cannot_rewrite
 
     def check_timeout(self, creates_snapshot):
-        # "A change can then also time out", and "so can the creation of a snapshot on a single full disk".
+        # A change can then also time out, and so can the creation of a snapshot on a single full disk.
         require(self.may_need_space() or creates_snapshot, "a change times out")
 
     def check(self, top):
