@@ -120,7 +120,7 @@ static int copy_range(const QfsVersion *from, int fd, off_t at, off_t end, int t
     const gssize len = qfs_version_pread(from, fd, bytes, (gsize)MIN(end - at, PIECE_BYTES), at);
     if (len <= 0)
       return len < 0 ? errno : EIO;
-    const gssize written = pwrite(to, bytes, (gsize)len, offset + at);
+    const gssize written = to >= 0 ? pwrite(to, bytes, (gsize)len, offset + at) : len;
     if (written < 0)
       return errno;
     at += written;
@@ -144,7 +144,7 @@ int qfs_copy_data(const QfsVersion *from, int to, off_t offset) {
     if (error != 0)
       return error;
   }
-  return error_of(ftruncate(to, offset + st->st_size));
+  return to >= 0 ? error_of(ftruncate(to, offset + st->st_size)) : 0;
 }
 
 /* ---- Creating each type of file ---- */

@@ -33,7 +33,8 @@ int qfs_copy_file(const QfsFileCopy *spec, struct stat *out_made);
  * times of `from`. Only its owner may have access to it beforehand; nobody then gains more than `from`
  * grants at any point. May return QFS_EOWNER. */
 int qfs_copy_attributes(const QfsVersion *from, int to);
-/* Copies the data of a regular file, with its holes, to `offset` of the file `to`, which must end before that. */
+/* Copies the data of a regular file, with its holes, to `offset` of the file `to`, which must end before that.
+ * If `to` is -1, the data is only read. */
 int qfs_copy_data(const QfsVersion *from, int to, off_t offset);
 /* Copies only the times. */
 int qfs_copy_times(const QfsVersion *from, int to);

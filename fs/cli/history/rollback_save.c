@@ -173,6 +173,22 @@ int qfs_rollback_save(QfsRollback *rollback, int backup) {
   return 0;
 }
 
+int qfs_rollback_check_data(QfsRollback *rollback) {
+  for (guint i = 0; i < rollback->steps->len && rollback->nodes == NULL; i++) {
+    const QfsStep *step = rollback->steps->pdata[i];
+    if (!reads_old_data(step) || step->old.bytes == 0)
+      continue;
+    cli_progress_set(i, rollback->steps->len);
+    g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
+    const int error = old.error != 0 ? old.error : qfs_copy_data(&old, -1, 0);
+    if (error != 0 && error != ENOENT) {
+      rollback->failed_key = g_strdup(step->key);
+      return error;
+    }
+  }
+  return 0;
+}
+
 QfsVersion qfs_rollback_find_saved(GHashTable *files, const char *key) {
   const QfsSavedFile *file = g_hash_table_lookup(files, key);
   return file != NULL ? (QfsVersion){.fd = -1, .st = file->st, .saved = file}
