@@ -2,9 +2,10 @@
 #include "fs/cli/history/version_author.h"
 #include "cluster/request.h"
 #include "fs/cli/copy/channel.h"
+#include "fs/cli/history/revision.h"
 #include "storage/record/author.h"
 
-static QfsRecord *look(CopyChannel *channel, guint64 snapshot, char *key) {
+static QfsRecord *fetch_record(CopyChannel *channel, guint64 snapshot, char *key) {
   const QfsCopyMessage request = {.verb = QFS_COPY_LOOK, .key = key, .offset = snapshot};
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsCopyMessage) answer = copy_channel_call(channel, request, &error);
@@ -17,18 +18,18 @@ static QfsRecord *look_up_path(CopyChannel *channel, guint64 snapshot, const cha
   guint64 dir = QFS_ROOT_NUMBER;
   guint i = 0;
   for (; names[i] != NULL && names[i + 1] != NULL; i++) {
-    g_autoptr(QfsRecord) above = look(channel, snapshot, qfs_key_in(dir, names[i]));
+    g_autoptr(QfsRecord) above = fetch_record(channel, snapshot, qfs_key_in(dir, names[i]));
     if (above == NULL || above->kind != QFS_KIND_DIRECTORY)
       return NULL;
     dir = above->number;
   }
-  return look(channel, snapshot, qfs_key_in(dir, names[i] != NULL ? names[i] : ""));
+  return fetch_record(channel, snapshot, qfs_key_in(dir, names[i] != NULL ? names[i] : ""));
 }
 
 /* Returns the ID of the snapshot or the etcd revision `when`, or 0. */
 static guint64 snapshot_of(const CliHistory *history, json_t *status, const char *when) {
   if (history->is_multihost)
-    return *when == 'r' ? g_ascii_strtoull(when + 1, NULL, 10) : 0;
+    return qfs_revision_number(when);
   json_t *snapshot = cli_history_snapshot(status, when);
   return snapshot != NULL ? (guint64)cli_number(snapshot, "id") : 0;
 }
@@ -44,8 +45,8 @@ static QfsRecord *record_of(const CliHistory *history, json_t *status, QfsWhere 
     return look_up_path(channel, 0, history->key);
   if (where == QFS_IN_TRASH)
     return qfs_trash_name_parse(when, &dir, &until) && dir != 0
-               ? look(channel, QFS_SNAPSHOT_TRASH | until,
-                      qfs_key_in(dir, cli_name_of(history->key)))
+               ? fetch_record(channel, QFS_SNAPSHOT_TRASH | until,
+                              qfs_key_in(dir, cli_name_of(history->key)))
                : NULL;
   const guint64 snapshot = snapshot_of(history, status, when);
   return snapshot != 0 ? look_up_path(channel, snapshot, history->key) : NULL;
