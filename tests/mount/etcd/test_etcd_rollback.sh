@@ -84,7 +84,7 @@ is "$(output "$b" diff "$before" "$after" "$b")" "changed    app/folder/a" "a ch
 undo=$("$QUORUMFS" restore --at "$good" "$b/app" | sed -n 's/^To undo this: *//p')
 is "$(describe "$a/app")" "$described" "a removed tree returns"
 mv "$a/app" "$a/service" || exit 1
-fails_with 1 "does not exist in" "restore refuses a path that the revision lacks" \
+fails_with 1 "does not exist in revision" "restore refuses a path that the revision lacks" \
   "$QUORUMFS" restore --at "$good" "$b/service"
 mv "$a/service" "$a/app"
 is "$? $(describe "$a/app")" "0 $described" "and leaves it alone"
