@@ -1,4 +1,4 @@
-/* engine_status.h - the status that an engine reports: a copy of its state and counters at one moment.
+/* engine_status.h - the status that an engine reports: a copy of its state and counters at one time.
  *
  * The caller of qfs_engine_status owns the copy, including its strings.
  */

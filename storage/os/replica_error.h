@@ -1,6 +1,6 @@
 /* replica_error.h - the errors of a replica, and their causes.
  *
- * An error has three parts. Its code tells the caller how to go on, for example by a salvage. Its
+ * An error has three parts. Its code decides how the caller goes on, for example by a salvage. Its
  * cause selects the remedy that `status` recommends to the operator. Its message is for the log, and
  * nothing depends on its wording.
  *

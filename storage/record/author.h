@@ -1,4 +1,4 @@
-/* author.h - who has made a version, and how that is stored.
+/* author.h - the author of a version, and how it is stored.
  *
  * In memory, the author is a field of the record and no part of `xattrs`, so it neither counts towards
  * their limits nor makes two lists differ. Every encoding of a record stores it among them, as the hidden

@@ -71,7 +71,7 @@ static char *describe_excess(guint64 needed, const char *limit, guint64 availabl
                              const char *advice) {
   g_autofree char *needed_text = status_size_text(needed),
                   *available_text = status_size_text(available);
-  return g_strdup_printf("the rollback discards %s, but %s leaves room for only %s; %s",
+  return g_strdup_printf("the rollback discards %s, but %s leaves space for only %s; %s",
                          needed_text, limit, available_text, advice);
 }
 

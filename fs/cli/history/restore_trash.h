@@ -11,7 +11,7 @@
 
 #include "fs/cli/history/rollback.h"
 
-/* Fails unless the trash will have room for all that the planned `rollback` discards, even after the rollback
+/* Fails unless the trash will have space for all that the planned `rollback` discards, even after the rollback
  * has written its files. This is an estimate that errs towards refusing. It does not block. */
 int qfs_restore_check_trash(const QfsRollback *rollback, json_t *status);
 /* Fails if the trash has refused a file of this host while `rollback` was applied, which the estimate cannot

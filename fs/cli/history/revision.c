@@ -47,7 +47,7 @@ int qfs_revision_fail(const CliHistory *history, const char *what, int error) {
   return CLI_FAILED;
 }
 
-/* Reports that `when` has no revision, which the lookup has told by `error`. No time up to `early_s` has one. */
+/* Reports that `when` has no revision, as the `error` of the lookup shows. No time up to `early_s` has one. */
 static int fail_as_too_old(const CliHistory *history, const char *when, int error, gint64 early_s,
                            gint64 now_s) {
   if (error != ESTALE && error != ENOENT)

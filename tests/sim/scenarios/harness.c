@@ -180,7 +180,7 @@ static void close_node(HarnessNode *node) {
   node->process = 0;
 }
 
-/* Tells the coordinator that a node has closed. `reason` is NULL unless it has failed. */
+/* Notifies the coordinator that a node has closed. `reason` is NULL unless it has failed. */
 static void report_gone(Harness *harness, guint node, guint64 process, const char *reason,
                         QfsNodeSet awaited) {
   g_autoptr(GError) failure =
