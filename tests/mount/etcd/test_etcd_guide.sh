@@ -24,6 +24,12 @@ single=$!
 within 120 etcdctl get health
 play_section $guide "Try it on one machine"
 play_manual takeover
+# Run the unit's command with the documented drop-in.
+drop_in=$(sed -n 's,^Environment=QUORUMFS_STORE=\(.*\)\.\.\.$,\1http://127.0.0.1:2379,p' "$top/$guide")
+read -r -a unit < <(sed -n "s,^ExecStart=/usr/bin/\(.*\) %f,\1,p" "$top/fs/dist/quorumfs@.service")
+QUORUMFS_STORE=$drop_in QUORUMFS_OPTIONS=allow_other bash -c "exec ${unit[*]} /mnt/unit" 2>"$work/unit.log" &
+passes "the unit with the drop-in mounts the store in etcd" within 60 grep -qx blue /mnt/unit/colour
+quorumfs umount -q /mnt/unit
 # This wrapper types root's password.
 etcdctl() { if [ "$*" = "user add root" ]; then command etcdctl user add root:secret; else command etcdctl "$@"; fi; }
 export -f etcdctl
@@ -70,4 +76,30 @@ for machine in 1 2 3; do boot $machine || exit 1; done
 play_section $guide "Set up three machines"
 has "$(ssh 10.0.0.1 cat /mnt/kv/colour 2>&1)" "Host is down" \
   "the machine that is cut off does not answer with the old value"
+
+all_are_up() { [[ $(ssh 10.0.0.2 quorumfs status /mnt/kv) == "HEALTHY: 3 of 3 "* ]]; }
+has_no_etcd() { ! ssh "$1" pgrep --runstates R,S,D -x etcd >/dev/null; }
+stop_etcd() { ssh "$1" pkill -KILL -x etcd && within 60 has_no_etcd "$1"; }
+ctl() {
+  ssh 10.0.0.1 "cd /etc/quorumfs &&
+    etcdctl --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert host.crt --key host.key $*"
+}
+ssh 10.0.0.1 ip link set eth0 up && within 120 all_are_up || exit 1
+mkdir backup && ctl snapshot save "$PWD/backup/etcd.db" &>/dev/null || exit 1
+
+sleep 6 # etcd changes its members only after they have been connected for five seconds.
+stop_etcd 10.0.0.3 && ssh 10.0.0.3 rm -r /var/lib/etcd/quorumfs || exit 1
+play_section $guide "A member has lost its disk"
+passes "the new member joins the cluster" within 120 all_are_up
+is "$(ssh 10.0.0.3 'echo red > /mnt/kv/colour' && ssh 10.0.0.2 cat /mnt/kv/colour)" red "the mounts still work"
+
+for machine in 1 2 3; do ssh 10.0.0.$machine quorumfs umount -q /mnt/kv || exit 1; done
+for machine in 1 2 3; do stop_etcd 10.0.0.$machine || exit 1; done
+play_section $guide "Back up and restore etcd and the bucket"
+within 120 ctl endpoint health --cluster || exit 1
+eval "$(grep '^options+\?=' "$top/$guide")"
+# shellcheck disable=SC2154 # The guide sets $options.
+passes "the restored cluster can be taken over" ssh 10.0.0.1 quorumfs takeover -o "$options"
+is "$(ssh 10.0.0.2 "quorumfs mount -q -o $options,existing /mnt/kv && cat /mnt/kv/colour")" green \
+  "it has the value of the backup"
 finish
