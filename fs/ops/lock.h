@@ -20,7 +20,7 @@ typedef struct {
   guint flags; /* QFS_LOCK_* */
 } QfsLockCall;
 
-/* Adds the lock handlers to the FUSE operation table. */
+/* Adds the lock handlers to the FUSE operation table, which must have its ioctl handler. */
 void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops);
 /* Keeps signals from ending a FLUSH that has fcntl(2) locks to release. They would otherwise remain for as
  * long as another process shares the descriptor. */

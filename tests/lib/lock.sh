@@ -47,3 +47,29 @@ contend() {
   is "$(wc -l <"$work/fences")" $# "$# contenders run one at a time"
   passes "their fences rise" sort -cnu "$work/fences"
 }
+
+# refuses_own_locks MOUNTPOINT: checks that no command replaces a key on which it has inherited an exclusive lock.
+refuses_own_locks() {
+  local dir=$1/own remedy="use a separate lock file" name fd
+  mkdir "$dir" && echo old >"$dir/k" && ln -s k "$dir/symlink"
+  printf '{"key":"%s","value":"new"}\n' first k >"$work/own.json"
+  for name in k symlink ../own//k; do
+    fails_with 1 "$remedy" "put refuses $name under a flock of k" flock "$dir/k" "$QUORUMFS" put "$dir/$name" new
+  done
+  for name in k symlink; do
+    fails_with 1 "$remedy" "txn refuses $name" flock "$dir/k" "$QUORUMFS" txn "$dir" put first new put $name new
+  done
+  fails_with 1 "$remedy" "put refuses the file of quorumfs lock" "$QUORUMFS" lock "$dir/k" "$QUORUMFS" put "$dir/k" new
+  exec {fd}<"$dir/k" && flock "$fd"
+  fails_with 1 "$remedy" "import refuses a key that the shell has locked" "$QUORUMFS" import "$dir" "$work/own.json"
+  ln "$dir/k" "$dir/link"
+  fails_with 1 "$remedy" "it also refuses a hard link of it" "$QUORUMFS" import "$dir" <<<'{"key":"link","value":"new"}'
+  is "$(cat "$dir/k") $(cd "$dir" && echo *)" "old k link symlink" "the refused commands have changed nothing"
+  passes "other keys can be put under the lock" "$QUORUMFS" txn -q "$dir" put other new
+  flock -u "$fd"
+  passes "a descriptor without a lock is no obstacle" "$QUORUMFS" put -q "$dir/k" new
+  exec {fd}<&-
+  passes "nor is a shared lock" flock -s "$dir/k" "$QUORUMFS" put -q "$dir/k" newer
+  passes "nor the lock of another process" flock -o "$dir/k" "$QUORUMFS" put -q "$dir/k" newest
+  passes "a key can be deleted under its lock" flock "$dir/other" "$QUORUMFS" delete -q "$dir/other"
+}

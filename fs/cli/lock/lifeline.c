@@ -23,6 +23,22 @@ gboolean lock_lifeline_open(LockLifeline *out, int locked_fd) {
   return sendmsg(out->watched, &message, 0) == 1;
 }
 
+int lock_lifeline_copy_locked_fd(int held) {
+  int fd = -1;
+  _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof fd)] = {0};
+  struct msghdr message = {.msg_iov = &(struct iovec){&(char){0}, 1},
+                           .msg_iovlen = 1,
+                           .msg_control = control,
+                           .msg_controllen = sizeof control};
+  const struct cmsghdr *header =
+      recvmsg(held, &message, MSG_PEEK | MSG_DONTWAIT | MSG_CMSG_CLOEXEC) == 1
+          ? CMSG_FIRSTHDR(&message)
+          : NULL;
+  if (header != NULL && header->cmsg_level == SOL_SOCKET && header->cmsg_type == SCM_RIGHTS)
+    memcpy(&fd, CMSG_DATA(header), sizeof fd);
+  return fd;
+}
+
 gboolean lock_lifeline_await_end(const LockLifeline *lifeline, int timeout_ms) {
   int ready;
   do

@@ -15,5 +15,7 @@ typedef struct {
 
 /* Makes no call to the mount. On failure, returns FALSE and sets errno. */
 gboolean lock_lifeline_open(LockLifeline *out, int locked_fd);
+/* Returns a copy of the locked descriptor, given a copy of `held`, or -1. It is closed on exec. */
+int lock_lifeline_copy_locked_fd(int held);
 /* Returns TRUE if every copy of `held` is closed within `timeout_ms`, which may be 0, or -1 for no limit. */
 gboolean lock_lifeline_await_end(const LockLifeline *lifeline, int timeout_ms);

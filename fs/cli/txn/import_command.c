@@ -6,6 +6,7 @@
  * Of Consul's and etcd's keys, a leading '/' is removed, and an empty one that ends in '/' is a
  * directory. An existing file keeps its ACL if the input has the mode that `get` prints for it.
  */
+#include "fs/cli/lock/own_locks.h"
 #include "fs/cli/txn/batch.h"
 #include "fs/cli/txn/import_tree.h"
 
@@ -200,6 +201,20 @@ static gboolean check_sizes(const Import *import, const GPtrArray *entries) {
   return fit;
 }
 
+static gboolean check_locks(const Import *import, const GPtrArray *entries) {
+  for (guint i = 0; i < entries->len; i++) {
+    const CliEntry *entry = entries->pdata[i];
+    if (entry->action.verb != CLI_VERB_PUT || !cli_may_inherit_file(entry->key))
+      continue;
+    g_autofree char *path = g_build_filename(import->path, entry->key, NULL);
+    struct statx st;
+    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+        cli_refuse_own_lock(path, &st))
+      return FALSE;
+  }
+  return TRUE;
+}
+
 static void append_count(GString *text, guint64 count, const char *what) {
   if (count > 0)
     g_string_append_printf(text, "; skipped %" G_GUINT64_FORMAT " %s", count, what);
@@ -242,7 +257,8 @@ static int run(Import *import, GPtrArray *entries) {
     return CLI_USAGE;
   g_autoptr(CliTree) tree = import->tree =
       cli_tree_new(import->top, import->reading.top_mode, entries);
-  int status = check_sizes(import, entries) ? cli_tree_check(tree) : CLI_FAILED;
+  int status = check_sizes(import, entries) && check_locks(import, entries) ? cli_tree_check(tree)
+                                                                            : CLI_FAILED;
   if (status == CLI_OK && !cli_run.dry_run)
     status = write_entries(import, entries);
   return status == CLI_OK && !prints_lines ? print_result(import) : status;

@@ -40,6 +40,8 @@ if is_timed; then
   is "$(lock "$mnt/k" bash -c 'echo piped > >(sleep 0.2; cat)' 2>&1)" piped "a helper may finish after the command"
 fi
 
+refuses_own_locks "$mnt"
+
 # ---- what a successful command leaves running ----
 leave_service() { # [OPTION]: the pipe would stay open if a detached process kept the caller's descriptors.
   local said
@@ -105,11 +107,11 @@ passes "a holder that did not release gets three seconds to stop" \
 # ---- losses ----
 for change in 'rm "$0"' 'mv "$0" "$0.old"' '"$1" put -q "$0" new'; do
   fails_with 124 "removed or replaced" "the command is stopped after $change" \
-    lock "$mnt/k" sh -c "$change; exec sleep 60" "$mnt/k" "$QUORUMFS"
+    lock -o "$mnt/k" sh -c "$change; exec sleep 60" "$mnt/k" "$QUORUMFS"
 done
 touch "$mnt/linked" && ln "$mnt/linked" "$mnt/alias" && rm "$mnt/alias"
 fails_with 124 "removed or replaced" "it is also stopped after a put that keeps the inode number" \
-  lock "$mnt/linked" sh -c '"$1" put -q "$0" new; exec sleep 60' "$mnt/linked" "$QUORUMFS"
+  lock -o "$mnt/linked" sh -c '"$1" put -q "$0" new; exec sleep 60' "$mnt/linked" "$QUORUMFS"
 
 env --default-signal "$QUORUMFS" lock "$mnt/k" sh -c '(trap "" TERM; : >"$0"; exec sleep 600) & wait' "$work/deaf" \
   2>"$work/said" &

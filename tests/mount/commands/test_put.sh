@@ -121,7 +121,7 @@ is "$(cat "$mnt/twice" "$mnt/once")" $'err\n-output\nout\nerr' \
 
 number=$(stat -c %i "$mnt/aimed-at/key")
 exec 7<"$mnt/aimed-at/key" && flock 7
-"$QUORUMFS" put "$mnt/aimed-at/key" other >/dev/null
+"$QUORUMFS" put "$mnt/aimed-at/key" other >/dev/null 7<&-
 passes "put replaces a locked file with an unlocked one that has a new inode number" \
   test "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" -ne "$number"
 exec 7<&-

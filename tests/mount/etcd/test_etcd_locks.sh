@@ -4,6 +4,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
+. "$top/tests/lib/lock.sh"
 start_etcd single --quota-backend-bytes=$((16 << 20)) && mount_host a read_leases,compact=0 &&
   mount_host b compact=0 || exit 1
 export top a=$work/a b=$work/b
@@ -33,6 +34,8 @@ is_held() { # FILE
 passes "a POSIX lock ends with its process, also under a read permit" locks cached
 passes "a contender is not refused a lock whose holder has closed it" locks closes "${CLOSES:-400}"
 passes "closing a duplicate keeps the lock" locks duplicate
+
+refuses_own_locks "$a"
 
 # ---- waiting ----
 
