@@ -1,4 +1,4 @@
-/* descendants.h - signals all descendants of this process. */
+/* descendants.h - signals all descendants of this process, or of the holders of a socket. */
 #pragma once
 
 #include <glib.h>
@@ -11,3 +11,6 @@
 int lock_signal_descendants(int number, GHashTable *tree);
 /* Likewise for the children whose IDs are not in the set `signalled`, to which it adds them. */
 int lock_signal_children(int number, GHashTable *signalled);
+/* Sends SIGKILL to the processes that have the socket with this inode number open, and to their descendants.
+ * It misses a new process too, and a holder whose descriptors this process may not see. */
+void lock_kill_holders(guint64 socket_ino);

@@ -57,5 +57,6 @@ const char *lock_guard_wait(LockGuard *guard, int *out_status);
 /* Returns TRUE, after lock_guard_wait, if a detached supervisor has taken the lock over. */
 gboolean lock_guard_is_detached(const LockGuard *guard);
 
-/* For a detached supervisor: waits until no other process than it and the guard holds the lock. */
+/* For a detached supervisor: waits until no other process than it and the guard holds the lock. If the
+ * guard dies first, kills those processes. */
 void lock_guard_await_holders(const LockGuard *guard);

@@ -5,12 +5,14 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 
 gboolean lock_lifeline_open(LockLifeline *out, int locked_fd) {
   int ends[2];
-  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+  struct stat held;
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0 || fstat(ends[0], &held) != 0)
     return FALSE;
-  *out = (LockLifeline){.held = ends[0], .watched = ends[1]};
+  *out = (LockLifeline){.held = ends[0], .watched = ends[1], .held_ino = held.st_ino};
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof locked_fd)] = {0};
   const struct msghdr message = {.msg_iov = &(struct iovec){&(char){0}, 1},
                                  .msg_iovlen = 1,

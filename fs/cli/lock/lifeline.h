@@ -11,6 +11,7 @@
 
 typedef struct {
   int held, watched; /* Both are closed on exec. */
+  guint64 held_ino;
 } LockLifeline;
 
 /* Makes no call to the mount. On failure, returns FALSE and sets errno. */

@@ -65,9 +65,19 @@ passes "a service is stopped when its lock is lost" within 60 dead "$service"
 leave_service && within 60 names_a_process && kill "$(holder_pid)"
 passes "it is also stopped with its supervisor" within 60 dead "$service"
 
+lock "$mnt/k" sh -c 'python3 -c "$0" >"$1" 2>&1 &' 'import subprocess
+child = subprocess.Popen(["sleep", "600"])  # It does not inherit the lock.
+print(child.pid, flush=True)
+child.wait()' "$work/worker"
+within 60 test -s "$work/worker" && cat "$work/worker" >>"$work/pids" && within 60 names_a_process
+kill -KILL "$(ps -o ppid= -p "$(holder_pid)" | xargs)"
+passes "it is stopped with its descendants when its guard is killed" within 60 dead "$(cat "$work/worker")"
+passes "the lock is then free" within 60 is_free
+
 leave_service && within 60 names_a_process
 supervisor=$(holder_pid)
 guard=$(ps -o ppid= -p "$supervisor" | xargs)
+kill -STOP "$supervisor" # It must have no time to react.
 kill -KILL "$guard" "$supervisor" && within 60 dead "$guard" && within 60 dead "$supervisor"
 is "$(is_free; echo $?)" 1 "it keeps the lock if both processes of lock are killed"
 kill "$service"
