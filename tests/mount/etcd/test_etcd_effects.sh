@@ -23,6 +23,18 @@ mkdir "$work/a/times" && touch "$work/a/times"/{1,2} && touch -d @$old "$work/a/
 is "$(mtime_on b) $(mtime_on c)" "$old $old" "other hosts show the mtime that was set"
 rm "$work/a/times/1" && touch -d @$old "$work/a/times"
 is "$(mtime_on b) $(mtime_on c)" "$old $old" "they show it if it is set again just after a removal"
+mkdir "$work/a"/{same,other,chmod} && mount_host remover || exit 1
+for is_paused in false true; do
+  touch "$work/a"/{same,other,chmod}/f && touch -d @$old "$work/a"/{same,other,chmod} || exit 1
+  rm "$work/remover"/{same,other,chmod}/f
+  ! $is_paused || kill -STOP "${host_pid[remover]}"
+  touch -d @$old "$work/b/same" && touch -d @$((old + 1)) "$work/b/other" && chmod u+r "$work/b/chmod"
+  ! $is_paused || { sleep 1.2 && kill -CONT "${host_pid[remover]}"; } # Its times are due before it has any news.
+  unmount_host remover && mount_host remover || exit 1
+  is "$(stat -c %Y "$work/remover"/{same,other} | xargs)" "$old $((old + 1))" \
+    "an mtime outlasts an earlier removal by another host (paused: $is_paused)"
+  passes "a chmod does not hide that removal" test "$(stat -c %Y "$work/remover/chmod")" -gt $old
+done
 mount_host doomed && rm "$work/doomed/times/2" || exit 1
 kill_host doomed
 expire_host doomed && mount_host new || exit 1
