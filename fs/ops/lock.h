@@ -17,7 +17,8 @@
 typedef struct {
   QfsCall call;
   QfsLock lock;
-  guint flags; /* QFS_LOCK_* */
+  guint flags;      /* QFS_LOCK_* */
+  guint page_drops; /* How often the call has had the file's pages written back and dropped. */
 } QfsLockCall;
 
 /* Adds the lock handlers to the FUSE operation table, which must have its ioctl handler. */

@@ -8,9 +8,6 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* A search counts as long if it has looked at this many mappings. */
-#define LONG_SEARCH 256
-
 /* The kernel's struct procmap_query, which older headers lack. */
 typedef struct {
   guint64 size, flags, address, start, end, rights, page_size, offset, inode;
@@ -20,14 +17,14 @@ typedef struct {
 #define IOCTL_QUERY _IOWR('f', 17, Query)
 enum { WRITABLE = 0x02, SHARED = 0x08, OR_NEXT = 0x10, OF_FILE = 0x20 };
 
-static QfsMaps query_maps(pid_t thread, guint minor, guint64 ino, guint *out_steps) {
+static QfsMaps query_maps(pid_t thread, guint minor, guint64 ino) {
   g_autofree char *path = qfs_thread_path(thread, "maps");
   const int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
   if (fd < 0)
     return QFS_MAPS_UNKNOWN;
   Query query = {.size = sizeof query, .flags = WRITABLE | SHARED | OR_NEXT | OF_FILE};
   QfsMaps found = QFS_MAPS_NONE;
-  for (; found == QFS_MAPS_NONE && ioctl(fd, IOCTL_QUERY, &query) == 0; ++*out_steps) {
+  while (found == QFS_MAPS_NONE && ioctl(fd, IOCTL_QUERY, &query) == 0) {
     if (query.major == 0 && query.minor == minor && query.inode == ino)
       found = QFS_MAPS_WRITABLE;
     query.address = query.end;
@@ -38,12 +35,12 @@ static QfsMaps query_maps(pid_t thread, guint minor, guint64 ino, guint *out_ste
   return found;
 }
 
-static QfsMaps read_maps(pid_t thread, guint minor, guint64 ino, guint *out_steps) {
+static QfsMaps read_maps(pid_t thread, guint minor, guint64 ino) {
   g_autofree char *maps = qfs_thread_read(thread, "maps");
   g_autofree char *file = g_strdup_printf(" 00:%02x %" G_GUINT64_FORMAT " ", minor, ino);
   if (maps == NULL)
     return QFS_MAPS_UNKNOWN;
-  for (char *line = maps, *end; (end = strchr(line, '\n')) != NULL; line = end + 1, ++*out_steps) {
+  for (char *line = maps, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
     *end = '\0';
     const char *rights = strchr(line, ' ');
     if (strstr(line, file) != NULL && rights[2] == 'w' && rights[4] == 's')
@@ -52,15 +49,7 @@ static QfsMaps read_maps(pid_t thread, guint minor, guint64 ino, guint *out_step
   return QFS_MAPS_NONE;
 }
 
-QfsMaps qfs_process_find_mapping(pid_t thread, guint minor, guint64 ino, guint64 *searched_pages) {
-  g_autofree char *sizes = qfs_thread_read(thread, "statm");
-  const guint64 pages = sizes != NULL ? g_ascii_strtoull(sizes, NULL, 10) : 0;
-  if (pages != 0 && pages == *searched_pages)
-    return QFS_MAPS_NONE;
-  guint steps = 0;
-  QfsMaps found = query_maps(thread, minor, ino, &steps);
-  if (found == QFS_MAPS_UNKNOWN)
-    found = read_maps(thread, minor, ino, &steps);
-  *searched_pages = found == QFS_MAPS_NONE && steps >= LONG_SEARCH ? pages : 0;
-  return found;
+QfsMaps qfs_process_find_mapping(pid_t thread, guint minor, guint64 ino) {
+  const QfsMaps found = query_maps(thread, minor, ino);
+  return found != QFS_MAPS_UNKNOWN ? found : read_maps(thread, minor, ino);
 }

@@ -10,9 +10,5 @@
 
 typedef enum { QFS_MAPS_UNKNOWN, QFS_MAPS_WRITABLE, QFS_MAPS_NONE } QfsMaps;
 
-/* Looks for a writable shared mapping of the file `ino` on the device 0:`minor`.
- *
- * If a long search finds none, *searched_pages becomes the size of the process's address space, and
- * otherwise 0. The search is skipped while the process has that size. This misses a mapping that has
- * replaced one of the same size. */
-QfsMaps qfs_process_find_mapping(pid_t thread, guint minor, guint64 ino, guint64 *searched_pages);
+/* Looks for a writable shared mapping of the file `ino` on the device 0:`minor`. */
+QfsMaps qfs_process_find_mapping(pid_t thread, guint minor, guint64 ino);

@@ -10,7 +10,8 @@ the program exits with 0 without asking whether its changes were stored, as a li
   msync           writes the changed pages back
   evict           makes the kernel drop the pages
   lock            takes a flock(2) lock
-  unlock          releases it
+  share           takes a shared one
+  unlock          releases either
   unprotect       makes a read-only mapping writable
   crowd COUNT     adds unrelated mappings
 """
@@ -54,7 +55,7 @@ for line in iter(sys.stdin.readline, "quit\n"):
         elif verb == "crowd":
             crowd += [mmap.mmap(-1, 1) for _ in range(int(arguments[0]))]
         else:
-            fcntl.flock(fd, {"lock": fcntl.LOCK_EX, "unlock": fcntl.LOCK_UN}[verb])
+            fcntl.flock(fd, {"lock": fcntl.LOCK_EX, "share": fcntl.LOCK_SH, "unlock": fcntl.LOCK_UN}[verb])
     except OSError as error:
         answer = errno.errorcode[error.errno]
     print(answer, flush=True)

@@ -57,11 +57,19 @@ for host in a b; do
 done
 seen=
 for host in a b a b; do
-  seen+=$(tell "$host" lock 'get 0')$(tell "$host" "set 0 $host" msync)$(tell "$host" unlock)' '
+  seen+=$(tell "$host" lock 'get 0')$(tell "$host" "set 0 $host")$(tell "$host" unlock)' '
 done
 is "$seen" "ooookok aoookok boookok aoookok " "programs that lock the whole file see each other's changes"
-tell a 'set 0 A' msync >/dev/null
-fails_with 1 "Text file busy" "a change without that lock excludes other hosts again" overwrite "$b/turns" 0
+for host in a b a b; do
+  seen=$(tell "$host" share 'get 0')$(tell "$host" unlock)
+  [ "$seen" = boook ] || break
+done
+is "$seen" boook "they can read in turns under a shared lock"
+tell a lock 'get 0' unlock 'set 0 A' >/dev/null
+fails_with 1 "Text file busy" "a change after the unlock excludes other hosts again" overwrite "$b/turns" 0
+is "$(tell a lock unlock) $(tell b lock 'get 0') $(tell b unlock)" "ok Aoo ok" "the next lock stores that change"
+tell a share 'set 0 S' >/dev/null
+fails_with 1 "Text file busy" "a change under a shared lock excludes other hosts" overwrite "$b/turns" 0
 end_program a
 end_program b
 
@@ -71,9 +79,11 @@ start_reader crowded "$a/crowded" 1
 tell crowded 'crowd 5000' >/dev/null
 before=$(bytes_read) maps=$(wc -c <"/proc/${program_pid[crowded]}/maps")
 for _ in {1..20}; do tell crowded evict 'get 0' >/dev/null; done
-passes "the daemon does not read a long list of mappings at each fault" \
-  test $(($(bytes_read) - before)) -lt $((3 * maps))
-tell crowded 'crowd 1' unprotect evict 'get 0' >/dev/null
-fails_with 1 "Text file busy" "it still notices a later writable mapping" overwrite "$b/crowded" 0
+if needs_linux 6.11 "a search of many mappings"; then
+  passes "the daemon does not read a long list of mappings at each fault" \
+    test $(($(bytes_read) - before)) -lt $((3 * maps))
+fi
+tell crowded unprotect evict 'get 0' >/dev/null
+fails_with 1 "Text file busy" "it notices a writable mapping in a process of the same size" overwrite "$b/crowded" 0
 end_program crowded
 finish
