@@ -72,3 +72,5 @@ gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, 
  * unfinished check of the database does not shorten the delay, because the scrub polls for the
  * result, and each of those requests is followed by another step. */
 gint64 qfs_node_idle(QfsNode *node);
+/* Makes the next qfs_node_idle move all rows from the logs into the database file. */
+void qfs_node_request_checkpoint(QfsNode *node);

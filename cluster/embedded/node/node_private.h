@@ -42,8 +42,8 @@ struct QfsNode {
   /* Number of bytes that the node has accepted despite a full disk because other nodes already
    * had the data. */
   guint64 grace_used;
-  /* TRUE if the disk was full, so that the next checkpoint must also release the log's space. */
-  gboolean low_on_space;
+  /* TRUE if the next checkpoint must empty the logs, because the disk was full or the store is quiet. */
+  gboolean needs_full_checkpoint;
   gboolean corrupt; /* TRUE if the node failed because its stored data is corrupt. */
   /* Reason why the node has failed and refuses all requests, or NULL while it is usable. */
   GError *failure;

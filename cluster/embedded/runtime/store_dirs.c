@@ -63,6 +63,14 @@ static gboolean lies_in_store(const QfsStore *store, const char *node_dir) {
   return lies;
 }
 
+QfsNodeSet qfs_store_external_nodes(const QfsStore *store) {
+  QfsNodeSet nodes = 0;
+  for (guint node = 1; node <= qfs_store_places(store); node++)
+    if (!lies_in_store(store, store->node_dirs[node - 1]))
+      nodes |= QFS_NODE_BIT(node);
+  return nodes;
+}
+
 gboolean qfs_store_may_be_of_original(const QfsStore *store, const QfsStoreConf *conf,
                                       const char *node_dir) {
   return conf->is_moved && !lies_in_store(store, node_dir);

@@ -31,6 +31,7 @@ struct QfsStore {
   char *previous_dirs[QFS_NODES_MAX];
   /* The moved nodes whose old files are kept, because they could not be read completely. */
   QfsNodeSet unread;
+  QfsNodeSet placed; /* See qfs_store_placed_nodes. */
   gboolean is_new;
   /* TRUE if replicas were found in each other's directories, so that node_dirs differs from
    * store.conf. */

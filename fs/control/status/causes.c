@@ -65,7 +65,7 @@ const char *control_cause_text(QfsCauseKind kind) {
   g_assert_not_reached();
 }
 
-char *control_cause_remedy(QfsCauseKind kind, const char *dir, const char *to_make) {
+char *control_cause_remedy(QfsCauseKind kind, const char *dir) {
   switch (kind) {
   case QFS_CAUSE_FULL:
   case QFS_CAUSE_QUOTA:
@@ -73,8 +73,7 @@ char *control_cause_remedy(QfsCauseKind kind, const char *dir, const char *to_ma
   case QFS_CAUSE_SALVAGE_SPACE:
     return g_strdup_printf("free up space on the disk that holds %s", dir);
   case QFS_CAUSE_MISSING:
-    return g_strdup_printf("mount the disk that holds %s, or create %s if the disk is new", dir,
-                           to_make);
+    return g_strdup_printf("mount the disk that holds %s", dir);
   case QFS_CAUSE_NO_DESCRIPTORS:
   case QFS_CAUSE_NO_MEMORY:
     return g_strdup(

@@ -9,6 +9,5 @@
 
 /* Returns a static clause about the node, such as "its disk is full". It names no file. */
 const char *control_cause_text(QfsCauseKind kind);
-/* Returns, newly allocated, what the operator should do about the directory `dir`. `to_make` is the
- * directory to create on a new disk. */
-char *control_cause_remedy(QfsCauseKind kind, const char *dir, const char *to_make);
+/* Returns, newly allocated, what the operator should do about the directory `dir`. */
+char *control_cause_remedy(QfsCauseKind kind, const char *dir);

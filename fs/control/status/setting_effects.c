@@ -6,6 +6,24 @@
 
 #define SMALL_WRITE_BYTES 4096
 
+gboolean qfs_setting_shortens_history(const QfsSettings *current, const QfsSettings *changes,
+                                      QfsSetting setting) {
+  const guint64 from = qfs_settings_get(current, setting), to = qfs_settings_get(changes, setting);
+  if (!changes->is_set[setting])
+    return FALSE;
+  switch (setting) {
+  case QFS_SETTING_HISTORY:
+    return to < from;
+  case QFS_SETTING_HISTORY_SIZE:
+  case QFS_SETTING_SIZE:
+  case QFS_SETTING_COMPACT:
+  case QFS_SETTING_ETCD_QUOTA:
+    return to != 0 && (from == 0 || to < from); /* 0 means no limit. */
+  default:
+    return FALSE;
+  }
+}
+
 /* Returns the disk space that the changed settings allow for history, in bytes for all replicas, or
  * G_MAXUINT64 if they set no limit. The engine's rule is in cluster/embedded/history/budget.c. */
 static guint64 new_budget(const QfsEngineStatus *status, const QfsSettings *changes) {

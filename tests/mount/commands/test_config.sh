@@ -62,8 +62,9 @@ fails_with 1 "without '-o ro'" "nodes explains that it needs a writable mount" "
 unmount_store
 is "$(saved_files)" "$before" "a read-only mount saves nothing"
 
-mount_store ro,rw,history=29d || exit 1
-passes "a mount with ro,rw is writable and saves its settings" grep -qx history=29d "$store/store.conf"
+mount_store ro,rw,history=31d || exit 1
+passes "a mount with ro,rw is writable and saves its settings" grep -qx history=31d "$store/store.conf"
+change history=30d
 unmount_store
 
 # ---- listing ----
@@ -95,7 +96,7 @@ is "$(stat -c %a "$mnt/.quorumfs/config")" 644 "only the owner of the mount may 
 
 # ---- changes take effect immediately ----
 put_2m() { head -c 2M /dev/urandom | "$QUORUMFS" put -q "$mnt/large" -; }
-is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config size=1M 2>/dev/null | awk 'NR > 1 { print $1, $2 }')" "size 1M" \
+is "$("$QUORUMFS" config "$mnt" size=1M 2>/dev/null | awk 'NR > 1 { print $1, $2 }')" "size 1M" \
   "config prints the settings that it changed"
 fails_with 1 "No space" "a new size limit applies immediately" put_2m
 is "$(df -B1 --output=size "$mnt" | tail -1 | tr -d ' ')" 1048576 "df shows the new size limit"
@@ -169,7 +170,7 @@ is "$(setting history)" 30d "the settings survive the loss of the store's direct
 unmount_store
 
 # ---- other versions of store.conf ----
-mount_store history=0 || exit 1
+mount_store && change history=0 || exit 1
 cp "$store/store.conf" "$work/store.conf"
 change history=30d snapshot_interval=100ms
 echo kept >"$mnt/k"

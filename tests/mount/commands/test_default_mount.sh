@@ -19,7 +19,7 @@ mkdir "$mnt/dir"
 
 # check_family DESCRIPTION PROGRAM...: checks that each command, run without a path, acts on the store at $mnt.
 check_family() {
-  local how=$1 watcher command
+  local how=$1 watcher command said
   shift
   is "$("$@" status --json | jq -r .store)" "$store" "$how: status reports on the store"
   has "$("$@" top -n 1 -d 0.1s)" "$mnt" "$how: top shows the store"
@@ -34,15 +34,25 @@ check_family() {
 
   is "$("$@" gc 2>&1 | sed -E '2s/[1-9][0-9]* tombstones?$/some/; 2q')" "quorumfs: gc: using the store mounted at $mnt
 purged some" "$how: gc names the store and collects in it"
-  is "$("$@" gc --history 2>&1 >/dev/null | grep -v discarding)" "quorumfs: gc: using the store mounted at $mnt" \
-    "$how: gc --history names the store"
+  echo precious >"$mnt/deleted" && rm "$mnt/deleted" && "$@" snapshot -q create named
+  for command in "gc -q --history" "snapshot delete named" "config history=0" "config history_size=1M" \
+    "config size=1G" "nodes 1 evict" "nodes 1 replace --force"; do
+    # shellcheck disable=SC2086
+    said=$("$@" $command 2>&1)
+    is "$? $(grep -c "needs the path of the store" <<<"$said")" "2 1" "$how: $command needs its path"
+  done
+  fails_with 2 "is empty" "$how: gc --history refuses an empty path" "$@" gc --history ""
+  passes "$how: the refused commands keep the trash" "$program" undelete "$mnt/deleted"
+  passes "$how: they keep the snapshot too" "$program" snapshot delete named "$mnt"
+  passes "$how: a dry run needs no path" "$@" gc --history --dry-run
+  passes "$how: nor does a change that discards nothing" "$@" config history=2d
   is "$("$@" gc --json 2>&1 | jq -r .mountpoint)" "$mnt" "$how: gc --json names the store in its result"
 
   is "$("$@" nodes 2 crash 2>&1 >/dev/null) $(state_of "$mnt")" \
     "quorumfs: nodes: using the store mounted at $mnt crashed" "$how: nodes names the store and changes its node"
   is "$("$@" nodes --json 2>&1 | jq -r '.nodes[1].state')" crashed "$how: nodes lists the store's nodes"
-  is "$("$@" nodes 1 evict --json 2>&1 | jq -r '[has("code"), .mountpoint] | join(" ")')" "true $mnt" \
-    "$how: a refused eviction names the store in its JSON error"
+  is "$("$@" nodes 9 down --json 2>&1 | jq -r '[has("code"), .mountpoint] | join(" ")')" "true $mnt" \
+    "$how: a refused change names the store in its JSON error"
   set_state 2 up
   within 60 is_up 2
 
@@ -61,7 +71,7 @@ check_family "with \$QUORUMFS, inside another store" "${by_variable[@]}"
 is "$("$program" gc --history "$mnt" 2>&1 | grep -v discarding)" \
   "deleted all automatic snapshots; kept 0 named snapshots" "with a path, gc announces no store"
 
-for command in gc "gc --history" "nodes 2 crash" "partition heal" "config history=0" umount \
+for command in gc "nodes 2 crash" "partition heal" "config history=0" umount \
   config scrub watch nodes partition top status; do
   case $command in status) expected=3 ;; *) expected=2 ;; esac
   # shellcheck disable=SC2086
@@ -120,6 +130,6 @@ check_family "with a single mount" "${outside[@]}"
 has "$("${outside[@]}" umount 2>&1)" "umount: using the store mounted at $mnt" "umount chooses the only mount"
 fails_with 2 "no quorumfs store is mounted" "gc fails if nothing is mounted" "${outside[@]}" gc
 fails_with 2 "belongs to another quorumfs command" "gc does not choose the temporary store of another command" \
-  "$program" with "${outside[@]}" gc --history
-passes "gc uses the temporary store of its own 'quorumfs with'" "$program" with "$program" gc --history
+  "$program" with "${outside[@]}" gc
+passes "gc uses the temporary store of its own 'quorumfs with'" "$program" with "$program" gc
 finish

@@ -41,9 +41,12 @@ rm "$mnt/file"
 unmount_store
 cp -a "$store" "$work/template"
 start_again() { "$QUORUMFS" umount "$mnt" >/dev/null && rm -r "$store" && cp -a "$work/template" "$store"; }
-for options in history=0 history_size=1M size=1M "history=0,log=$work/log"; do
-  fails_with 0 "MiB of old file versions" "a mount with ${options//$work/} says how much history it discards" \
+for options in history=0 history=1s history_size=1M size=1M; do
+  fails_with 0 "config $mnt $options" "a mount with $options names the command that discards history" \
     mount_quietly "$options"
+  is "$(for name in history history_size size; do "$QUORUMFS" config "$mnt" $name; done | xargs)" "1d 2G 0" \
+    "a mount with $options leaves the limits as they were"
+  passes "a mount with $options keeps the deleted file" "$QUORUMFS" undelete "$mnt/file"
   start_again
 done
 for command in "config history=0" "gc --history"; do

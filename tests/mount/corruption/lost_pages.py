@@ -31,7 +31,7 @@ class Store:
     def __init__(self, program, top, nodes, replicas):
         self.program, self.top, self.nodes, self.replicas = program, pathlib.Path(top), nodes, replicas
         self.live, self.mnt, self.daemon = self.top / "live", self.top / "mnt", None
-        self.files = {}
+        self.files, self.is_disk_lost = {}, False
 
     def node(self, number, state="live"):
         return self.top / state / f"disk{number}/node"
@@ -136,7 +136,7 @@ class Store:
             if re.search(r"nodes are up|node is up|all nodes have lost", status):
                 return "have lost" not in status
             advice = re.search(r" ([\d ]+ replace.*)", status)
-            if advice and "directory is missing" not in status:
+            if advice and (self.is_disk_lost or "directory is missing" not in status):
                 self.command("nodes", self.mnt, *advice[1].split())
             time.sleep(0.2)
         return False
@@ -153,6 +153,7 @@ class Store:
     def play(self, outage):
         """Returns the counts of read_all at first and in the end, and the final status."""
         files, disk = dict(self.files), self.node(self.nodes).parent
+        self.is_disk_lost = outage == "gone"
         if outage != "none":
             disk.rename(self.live / "away")
         self.mount()

@@ -100,7 +100,7 @@ is "$(used)" "$(sum)" "the metric of used bytes equals the sum of the file sizes
 
 # The nodes maintain the count of used bytes, so it survives a kill.
 kill_daemon
-mount_store size=2M || exit 1
+mount_store && "$QUORUMFS" config -q --force "$mnt" size=2M 2>/dev/null || exit 1
 is "$(space | cut -d' ' -f1,3)" "2097152 0" "df reports no free space when size= is lower than the space in use"
 is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted \
 (warning: all nodes share one disk) \

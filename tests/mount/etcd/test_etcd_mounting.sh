@@ -13,6 +13,9 @@ fails_with 2 "does not apply" "nodes= is refused with engine=etcd" "$QUORUMFS" m
 fails_with 2 "no store exists" "the option 'existing' fails if etcd has no store" \
   "$QUORUMFS" mount -o "$options,existing" "$work/none"
 fails_with 2 "no store exists" "copy fails if etcd has no source store" "$QUORUMFS" copy "$options" "store=$work/none"
+ln -s "$QUORUMFS" "$work/mount.fuse.quorumfs"
+fails_with 1 "create a new store with: " "mount(8) creates no store in etcd" \
+  "$work/mount.fuse.quorumfs" etcd "$mnt" -o "$options"
 passes "the refused commands create no directory" test ! -e "$work/none"
 
 said=$(cd "$work" && "$QUORUMFS" mount -o "$options,password_file=password" "$mnt" 2>&1)
@@ -58,7 +61,6 @@ is "$(cat "$mnt/colour")" blue "the mount command that umount prints mounts the 
 "$QUORUMFS" umount "$mnt" >/dev/null
 
 if needs_root "the mount(8) helper accepts fstab options"; then
-  ln -s "$QUORUMFS" "$work/mount.fuse.quorumfs"
   passes "the mount(8) helper accepts fstab options" \
     "$work/mount.fuse.quorumfs" etcd "$mnt" -o "rw,$options,allow_other,_netdev,nofail"
   note_daemon

@@ -10,12 +10,10 @@ play_section fs/doc/operations.md "Mount at boot"
 cd && rm -rf origin clone || exit 1
 
 sed -n 's,^    \(/.* fuse.quorumfs .*\),\1,p' "$top/fs/doc/operations.md" >/etc/fstab
-mkdir -p /mnt/kv
 passes "mount(8) mounts the documented fstab line" mount /mnt/kv
 is "$(echo blue >/mnt/kv/colour && /usr/bin/quorumfs status --json /mnt/kv | jq -r .store)" /srv/kv "it uses that store"
 passes "umount(8) unmounts it" umount /mnt/kv
-sed -i 's/,nofail/,nofail,existing/' /etc/fstab
-is "$(mount /mnt/kv && cat /mnt/kv/colour)" blue "with the option existing, it mounts the same store"
+is "$(mount /mnt/kv && cat /mnt/kv/colour)" blue "the line mounts the same store again"
 
 # The undo guide rescues a copy that was made while the store was mounted.
 copy=/backup/home/me/.local/share/quorumfs/default

@@ -139,7 +139,7 @@ unmount_store
 mount_store ro,history=0 || exit 1
 passes "a read-only mount with history=0 removes no automatic snapshot" test "$(count_automatic)" -gt 0
 unmount_store
-mount_store history=0,snapshot_interval=100ms || exit 1
+mount_store snapshot_interval=100ms && "$QUORUMFS" config -q "$mnt" history=0 || exit 1
 echo none >"$mnt/clock"
 sleep 2
 is "$(count_automatic) $(ls "$snapshots")" "0 second" "history=0 removes the automatic snapshots and takes no new ones"

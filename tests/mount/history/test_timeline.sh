@@ -102,7 +102,7 @@ done
 for name in 2001-02-03 2001-02-03T04:05:06Z 2 trash-day; do
   q snapshot create -q $name
   is "$(q get --at $name timed)" good "a snapshot named $name answers to that name"
-  q snapshot delete -q $name
+  q snapshot delete -q $name "$mnt"
 done
 fails_with 1 "not a file with a previous version" "a directory has no previous version" q restore --at previous current
 ln -s timed switched && rm switched

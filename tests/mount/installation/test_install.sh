@@ -69,6 +69,7 @@ try_mount8() {
   mkdir -p "$work/sbin" "$work/kv"
   ln -sf "$QUORUMFS" "$work/sbin/mount.fuse.quorumfs"
   mount -t overlay overlay -o "lowerdir=$work/sbin:$(readlink -f /sbin)" "$(readlink -f /sbin)" || return 77
+  "$QUORUMFS" mount -q -o "store=$work/kv-store,nodes=3" "$work/kv" && "$QUORUMFS" umount -q "$work/kv" || return 1
   mount -t fuse.quorumfs -o nodes=3,noatime "$work/kv-store" "$work/kv" || return 1
   echo blue >"$work/kv/colour"
   findmnt -n -o SOURCE,FSTYPE "$work/kv"

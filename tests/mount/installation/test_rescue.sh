@@ -86,6 +86,16 @@ mount_store || exit 1
 moment last
 unmount_store
 
+mount_store && echo quiet >"$mnt/quiet" || exit 1
+has_quiet_row() { # NODE
+  cp "$store/node-$1/replica.db" "$work/alone.db" &&
+    [ "$(sqlite3 "file:$work/alone.db?immutable=1" "select count(*) from record where name = 'quiet'")" = 1 ]
+}
+quiet_copies() { for i in {1..5}; do has_quiet_row "$i" && echo "$i"; done | wc -l; }
+is_checkpointed() { [ "$(quiet_copies)" = 3 ]; }
+passes "a quiet store moves its rows into replica.db" within 60 is_checkpointed
+unmount_store
+
 back_up third
 rescue "one moment"
 is "$(wc -l <<<"$output") $(cat "$out/recent") $(cksum <"$out/sparse1")" "1 recent $(tail -1 "$work/had-sparse1")" \

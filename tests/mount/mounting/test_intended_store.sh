@@ -30,22 +30,31 @@ for path in "\"$store\"" "'$store'" '“'"$store"'”' $'\xef\xbb\xbf'"$store" "
 done
 refuses "give the plain path" "a node's path in quotes is refused" "$helper" "$store" "$mnt" -o "node1=\"$work/node\""
 refuses "ends in white space" "a carriage return does not select a new store" "$helper" "$store"$'\r' "$mnt"
-refuses "give the absolute path" "a relative source creates no store" "$helper" srv/kv "$mnt"
-refuses "give the absolute path" "nor does a relative store= in fstab" "$helper" kv "$mnt" -o store=kv
+refuses "mount -o store=$work/srv/kv $mnt" "a relative source creates no store" "$helper" srv/kv "$mnt"
+refuses "mount -o store=$work/kv $mnt" "nor does store= in fstab" "$helper" kv "$mnt" -o store=kv
+refuses "does not create a store" "nor does an empty directory" "$helper" "$work/first" "$mnt" -o existing
 refuses "not an absolute path" "a relative HOME gives no default store" env HOME=home "$QUORUMFS" mount "$mnt"
 is "$(ls -A . home)" "$(printf '.:\n%s\n\nhome:' "$before")" "the refused mounts create nothing"
-is "$(visit "$helper" './"kv' "$mnt"; visit_store './"kv')" key "./ allows any local name"
-is "$(visit_store local/kv; visit "$helper" local/kv "$mnt")" key "a relative source finds an existing store"
+is_empty "$(ls -A first)" "the empty directory stays empty"
+created() { echo "quorumfs: created a new store in $work/$1"; }
+advice=$("$helper" "$work/advised" "$mnt" -o rw,nodes=3,replicas=3,history=1h,nofail 2>&1)
+is "$(eval "visit ${advice##*with: } -q")" "$(created advised)" "the advised command creates the store, and says so"
+passes "that store has the settings of the fstab line" grep -qx history=1h advised/store.conf
+is "$(visit "$helper" "$work/advised" "$mnt")" key "mount(8) then mounts it silently"
+is_empty "$(visit "$QUORUMFS" mount -q -o ephemeral "$mnt")" "an ephemeral store is created silently"
+is "$(visit_store './"kv' >/dev/null; visit "$helper" './"kv' "$mnt")" key "./ allows any local name"
+is "$(visit_store local/kv >/dev/null; visit "$helper" local/kv "$mnt")" key "a relative source finds an existing store"
 
 visit_default() { visit env -C "$1" XDG_DATA_HOME=data "$QUORUMFS" mount -q "$mnt"; }
-is "$(visit_default first; visit_default second)" key "a relative XDG_DATA_HOME is ignored"
+is "$(visit_default first >/dev/null; visit_default second)" key "a relative XDG_DATA_HOME is ignored"
 mkdir first/data && mv home/.local/share/quorumfs first/data
 refuses "$work/first/data/quorumfs/default" "a store below a relative XDG_DATA_HOME is not passed over" \
   env -C first XDG_DATA_HOME=data "$QUORUMFS" mount "$mnt"
 
 needs_root "a store whose disk is not mounted" || finish
 mount -t tmpfs -o size=256m none disk && mkdir disk/v2 && ln -s v2 disk/current && ln -s disk link || exit 1
-is_empty "$(visit_store disk/store; visit_store link/current/store)" "the first mounts on a disk are silent"
+is "$(visit_store disk/store; visit_store link/current/store)" "$(created disk/store; created link/current/store)" \
+  "the first mounts on a disk give no other warning"
 mount --bind disk away && umount disk
 for path in disk/store link/store link/current/store disk/v2/store; do
   refuses "disk at $work/disk, which is not mounted" "$path is not created again while its disk is away" \
@@ -56,12 +65,12 @@ is_empty "$(ls -A disk)" "nothing is written below the disk's mount point"
 mount --bind away disk
 is "$(visit_store disk/store)" key "the store returns with its disk"
 rm -r disk/store
-is "$(visit_store disk/store; echo $?)" 0 "a deleted store can be created again"
+is "$(visit_store disk/store)" "$(created disk/store)" "a deleted store can be created again"
 umount disk && mount -t tmpfs -o size=256m none disk
 has "$(visit_store disk/store)" "creating a new, empty store" "a quiet mount says that the disk is another one"
 umount disk away
 rm "$(visit_store disk/store | sed -n 's/.* delete \(.*\) to allow a new store/\1/p')"
-is "$(visit_store disk/store; echo $?)" 0 "deleting the note that the error names allows a new store"
+is "$(visit_store disk/store)" "$(created disk/store)" "deleting the note that the error names allows a new store"
 mount -t tmpfs -o size=256m none disk && visit_store disk/store && umount disk
 refuses "which is not mounted" "an older store beneath the absent disk is not served" \
   "$QUORUMFS" mount -o store=disk/store "$mnt"
@@ -69,7 +78,28 @@ refuses "which is not mounted" "an older store beneath the absent disk is not se
 mkdir bound && mount --bind second bound && visit_store bound/store && umount bound
 refuses "which is not mounted" "a bind mount counts as a disk" "$QUORUMFS" mount -o store=bound/store "$mnt"
 mount --bind home home && visit_store home/store && umount home && rm -r home/store
-is "$(visit_store home/store; echo $?)" 0 "a container's mount of the home directory does not"
+is "$(visit_store home/store)" "$(created home/store)" "a container's mount of the home directory does not"
+
+# Node 3 is in a directory on its disk, and node 4 is the mount point of its disk.
+mkdir real3 real4 disk3 disk4 && mount --bind real3 disk3 && mount --bind real4 disk4 || exit 1
+mount_store "node3=$work/disk3/node,node4=$work/disk4" && unmount_store && umount disk3 disk4 || exit 1
+mount_store "node3=$work/disk3/node" || exit 1
+advises() { "$QUORUMFS" status "$mnt" | grep -q "$1"; }
+passes "status says to mount the absent disk of a node" within 60 advises "mount the disk that holds $work/disk3/node;"
+passes "it does so if the node's directory is the mount point" \
+  within 60 advises "mount the disk that holds $work/disk4;"
+fails_with 1 "has no replica" "'nodes up' does not create the node either" "$QUORUMFS" nodes "$mnt" 3 up
+mount --bind real4 disk4 && "$QUORUMFS" nodes -q "$mnt" 4 up
+passes "a node returns with its disk" within 60 is_up 4
+passes "status names replace for a lost disk" within 60 advises "only if that disk .* is lost.* 3 replace"
+"$QUORUMFS" nodes -q "$mnt" 3 evict && unmount_store && mount_store || exit 1
+passes "an evicted node is not created by the next mount" within 60 advises "node 3 failed: its directory is missing"
+is_empty "$(ls -A disk3)" "nothing is written beneath the absent disk"
+"$QUORUMFS" nodes -q "$mnt" 3 replace
+passes "replace rebuilds the node" within 60 is_up 3
+unmount_store
+umount disk4
+
 [ -n "${IN_NAMESPACE-}" ] || finish # The rest covers /etc/passwd.
 mkdir guest && chown 12345 guest && mount -t tmpfs -o size=256m none disk
 printf 'root:x:0:0::%s:/bin/sh\n' "$work/home" >passwd && mount --bind passwd /etc/passwd

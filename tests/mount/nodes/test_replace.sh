@@ -55,8 +55,7 @@ passes "the store waits again" says "^CANNOT WRITE"
 has "$(q nodes "$mnt" 2 replace --force 2>&1)" "the store still waits for node 1;" \
   "replacing one of the nodes names the other"
 passes "and status does not claim that it is being rebuilt" not says "being rebuilt\|rebuilding"
-passes "replace --force continues without the two nodes" \
-  bash -c 'cd "$1" && env -u QUORUMFS "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
+passes "replace --force continues without the two nodes" "$QUORUMFS" nodes "$mnt" 1 2 replace --force
 passes "the store accepts writes" write new
 is "$(count old) $(count late)" "30 30" "and has every write that was durable on all its replicas"
 passes "both nodes are rebuilt" within 60 says "all 5 nodes are up"

@@ -306,8 +306,9 @@ static void test_unmounted_disk_remedy_is_to_mount_it(void) {
   status->node[2].cause = QFS_CAUSE(MISSING);
   assert_verdict(status, CONTROL_DEGRADED,
                  "node 3 failed: its directory is missing; the store can tolerate 1 more failure",
-                 "mount the disk that holds /disk3/qfs, or create /disk3 if the disk is new; node "
-                 "3 then restarts automatically");
+                 "mount the disk that holds /disk3/qfs; node 3 then restarts automatically|"
+                 "only if that disk or directory is lost, provide /disk3 on a working disk, and "
+                 "replace the node with: quorumfs nodes '/mnt/my kv' 3 replace");
 }
 
 /* A missing store directory produces only one remedy, even if a node's directory was inside it. */
