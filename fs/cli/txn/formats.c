@@ -4,7 +4,7 @@
  */
 #include "fs/cli/txn/entry.h"
 
-#include "fs/cli/txn/json_stream.h"
+#include "fs/cli/txn/members.h"
 #include "fs/util/ttl.h"
 #include "storage/os/plain_file.h"
 #include "storage/record/record.h"
@@ -28,57 +28,110 @@ typedef struct {
   int spool; /* The temporary file, or -1. */
   gsize spool_size;
   GArray *spooled;
+  char *partition, *namespace; /* Those of Consul's first key, or NULL. */
 } Reader;
 
 #define REFUSE(reader, ...) cli_json_stream_refuse((reader)->stream, __VA_ARGS__)
+#define REFUSE_MEMBER(reader, name) cli_member_refuse((reader)->stream, &line_format, name)
 
-/* ---- Members ---- */
+/* ---- The formats ---- */
 
-/* Returns the bytes of a string, or NULL if `string` is none or is not valid base64. */
-static GBytes *decode(const json_t *string, gboolean is_base64) {
-  const char *text = json_string_value(string);
-  gsize len = json_string_length(string);
-  if (text == NULL || !is_base64)
-    return text != NULL ? g_bytes_new(text, len) : NULL;
-  /* GLib would skip what it does not understand. */
-  const gsize digits = strspn(text, G_CSET_A_2_Z G_CSET_a_2_z G_CSET_DIGITS "+/");
-  if (len % 4 != 0 || len - digits > 2 || strspn(text + digits, "=") != len - digits)
-    return NULL;
-  guchar *data = g_base64_decode(text, &len);
-  return g_bytes_new_take(data, len);
-}
+#define DIGITS "a string of digits, because numbers lose precision"
 
-/* Reads the member `name` or NAME_base64 of a line. *out stays NULL if it has neither. */
+static const CliFormat line_format = {
+    (const CliMember[]){
+        {"key", CLI_MEMBER_BYTES, NULL},
+        {"value", CLI_MEMBER_BYTES, NULL},
+        {"mode", CLI_MEMBER_TEXT, "an octal string such as \"0644\", without set-ID bits"},
+        {"timestamp", CLI_MEMBER_ANY, DIGITS}, /* It is read only with --timestamps. */
+        {"command", CLI_MEMBER_ANY, NULL},
+        {"key_base64", CLI_MEMBER_BASE64, NULL},
+        {"value_base64", CLI_MEMBER_BASE64, NULL},
+        {"type", CLI_MEMBER_TEXT, "\"directory\" or \"symlink\""},
+        {"expires", CLI_MEMBER_TEXT, "a time such as \"2030-01-31T12:00:00Z\""},
+        {"ttl", CLI_MEMBER_TEXT, "a duration such as \"30s\""},
+        {"delete", CLI_MEMBER_FLAG, NULL},
+        {"if_timestamp", CLI_MEMBER_INTEGER, DIGITS},
+        {"top_mode", CLI_MEMBER_TEXT, "an octal string such as \"0700\""},
+        {"version", CLI_MEMBER_ANY, NULL},
+        {"at", CLI_MEMBER_ANY, NULL},
+        {"dry_run", CLI_MEMBER_ANY, NULL},
+        {"author", CLI_MEMBER_ANY, NULL},
+        {0},
+    },
+    "",
+};
+
+/* An element of the array that `consul kv export` prints. */
+static const CliFormat consul_format = {
+    (const CliMember[]){
+        {"key", CLI_MEMBER_BYTES, NULL},
+        {"flags", CLI_MEMBER_INTEGER, NULL},
+        {"value", CLI_MEMBER_BASE64, NULL},
+        {"namespace", CLI_MEMBER_TEXT, NULL},
+        {"partition", CLI_MEMBER_TEXT, NULL},
+        {0},
+    },
+    "; an array must be the output of 'consul kv export'",
+};
+
+/* etcd's RangeResponse. etcd omits members that are empty or 0, and its HTTP gateway quotes numbers. */
+static const CliFormat listing_format = {
+    (const CliMember[]){
+        {"header", CLI_MEMBER_OBJECT, NULL},
+        {"kvs", CLI_MEMBER_ARRAY, NULL},
+        {"more", CLI_MEMBER_FLAG, NULL},
+        {"count", CLI_MEMBER_INTEGER, NULL},
+        {0},
+    },
+    "; only the reply of 'etcdctl get' can be imported, not that of txn, watch or another command",
+};
+
+/* An element of "kvs". Protobuf's own JSON spells names in camel case. */
+static const CliFormat etcd_format = {
+    (const CliMember[]){
+        {"key", CLI_MEMBER_BASE64, NULL},
+        {"value", CLI_MEMBER_BASE64, NULL},
+        {"create_revision", CLI_MEMBER_INTEGER, NULL},
+        {"mod_revision", CLI_MEMBER_INTEGER, NULL},
+        {"version", CLI_MEMBER_INTEGER, NULL},
+        {"lease", CLI_MEMBER_INTEGER, NULL},
+        {"createRevision", CLI_MEMBER_INTEGER, NULL},
+        {"modRevision", CLI_MEMBER_INTEGER, NULL},
+        {0},
+    },
+    "; \"kvs\" must be as 'etcdctl get -w json' prints it",
+};
+
+/* ---- The members of a line ---- */
+
+/* Reads the member `name` or `encoded`, its form in base64. *out stays NULL if the line has neither. */
 static gboolean read_bytes(const Reader *reader, const json_t *line, const char *name,
-                           GBytes **out) {
-  g_autofree char *other = g_strconcat(name, "_base64", NULL);
-  const json_t *plain = json_object_get(line, name), *encoded = json_object_get(line, other);
-  if (plain != NULL && encoded != NULL)
-    return REFUSE(reader, "give either \"%s\" or \"%s\"", name, other);
-  *out = decode(plain != NULL ? plain : encoded, plain == NULL);
-  if (*out != NULL || (plain == NULL && encoded == NULL))
-    return TRUE;
-  return plain != NULL ? REFUSE(reader, "\"%s\" must be a string", name)
-                       : REFUSE(reader, "\"%s\" must be a string in base64", other);
-}
-
-/* Returns the text of a member, "" if that is no usable string, or NULL if there is none. */
-static const char *text_of(const json_t *line, const char *name) {
-  const json_t *member = json_object_get(line, name);
-  const char *text = json_string_value(member);
-  return member == NULL                                               ? NULL
-         : text != NULL && strlen(text) == json_string_length(member) ? text
-                                                                      : "";
+                           const char *encoded, GBytes **out) {
+  const gboolean is_base64 = cli_member(line, encoded) != NULL;
+  if (is_base64 && cli_member(line, name) != NULL)
+    return REFUSE(reader, "give either \"%s\" or \"%s\"", name, encoded);
+  *out = cli_member_bytes(line, is_base64 ? encoded : name, is_base64);
+  return TRUE;
 }
 
 static gboolean read_timestamp(const Reader *reader, const json_t *line, const char *name,
                                gboolean *out_has, guint64 *out) {
-  const json_t *member = json_object_get(line, name);
+  const json_t *member = cli_member(line, name);
+  const char *text = json_string_value(member);
   *out_has = member != NULL;
   *out = 0;
   return member == NULL || (json_is_real(member) && json_real_value(member) == 0) ||
-         g_ascii_string_to_unsigned(text_of(line, name), 10, 0, G_MAXUINT64, out, NULL) ||
-         REFUSE(reader, "\"%s\" must be a string of digits, because numbers lose precision", name);
+         (text != NULL && strlen(text) == json_string_length(member) &&
+          g_ascii_string_to_unsigned(text, 10, 0, G_MAXUINT64, out, NULL)) ||
+         REFUSE_MEMBER(reader, name);
+}
+
+/* A null in place of a timestamp usually comes from a failed lookup. Taking it as absent would make the
+ * change unconditional. */
+static gboolean check_not_null(const Reader *reader, const json_t *line, const char *name) {
+  return !json_is_null(json_object_get(line, name)) ||
+         REFUSE(reader, "\"%s\" is null, so the key would be changed without a check", name);
 }
 
 static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEntry *entry) {
@@ -88,27 +141,40 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
     return FALSE;
   if (entry->type != CLI_ENTRY_VALUE)
     return !action->has_condition || REFUSE(reader, "only a value can have \"if_timestamp\"");
-  if (use == CLI_TIMESTAMPS_IGNORE || (use == CLI_TIMESTAMPS_CHECK && action->has_condition))
+  if (use == CLI_TIMESTAMPS_KEEP &&
+      !read_timestamp(reader, line, "timestamp", &action->has_timestamp, &action->timestamp))
+    return FALSE;
+  if (use == CLI_TIMESTAMPS_CHECK && !action->has_condition &&
+      !read_timestamp(reader, line, "timestamp", &action->has_condition, &action->if_timestamp))
+    return FALSE;
+  if (action->has_condition)
     return TRUE;
-  return use == CLI_TIMESTAMPS_KEEP
-             ? read_timestamp(reader, line, "timestamp", &action->has_timestamp, &action->timestamp)
-             : read_timestamp(reader, line, "timestamp", &action->has_condition,
-                              &action->if_timestamp);
+  if (!check_not_null(reader, line, "if_timestamp"))
+    return FALSE;
+  if (use == CLI_TIMESTAMPS_IGNORE || action->has_timestamp)
+    return TRUE;
+  if (action->verb == CLI_VERB_DELETE)
+    return check_not_null(reader, line, "timestamp");
+  return REFUSE(
+      reader,
+      "the key '%.200s' has no \"timestamp\", which --timestamps needs; pass on the one that "
+      "'quorumfs get --json' prints%s",
+      entry->key,
+      reader->reading->takes_exports ? "" : ", or give a new key \"if_timestamp\": \"0\"");
 }
 
 static gboolean read_deadline(const Reader *reader, const json_t *line, CliAction *action) {
-  const char *ttl = text_of(line, "ttl"), *expires = text_of(line, "expires");
+  const char *ttl = cli_member_text(line, "ttl"), *expires = cli_member_text(line, "expires");
   if (ttl != NULL && expires != NULL)
     return REFUSE(reader, "give either \"ttl\" or \"expires\"");
   if (ttl != NULL)
-    return qfs_range_parse(QFS_TTL_RANGE, ttl, &action->ttl_ms) ||
-           REFUSE(reader, "\"ttl\" must be a duration such as \"30s\"");
+    return qfs_range_parse(QFS_TTL_RANGE, ttl, &action->ttl_ms) || REFUSE_MEMBER(reader, "ttl");
   if (expires == NULL)
     return TRUE;
   g_autoptr(GDateTime) time = g_date_time_new_from_iso8601(expires, NULL);
   if (time == NULL ||
       g_date_time_to_unix(time) > G_GINT64_CONSTANT(253402300799)) /* The year 9999. */
-    return REFUSE(reader, "\"expires\" must be a time such as \"2030-01-31T12:00:00Z\"");
+    return REFUSE_MEMBER(reader, "expires");
   const gint64 ms =
       g_date_time_to_unix(time) * 1000 + (g_date_time_get_microsecond(time) + 500) / 1000;
   action->deadline_ms = (guint64)CLAMP(ms, 1, G_GINT64_CONSTANT(253402300799999));
@@ -169,27 +235,14 @@ static gboolean map_spooled(const Reader *reader) {
 
 /* ---- The lines of `get` ---- */
 
-static gboolean check_members(const Reader *reader, json_t *line) {
-  static const char *const known[] = {
-      "key",          "value", "mode",    "timestamp", "command", "key_base64",
-      "value_base64", "type",  "expires", "ttl",       "delete",  "if_timestamp",
-      "version",      "at",    "dry_run", "top_mode",  "author",  NULL};
-  for (void *at = json_object_iter(line); at != NULL; at = json_object_iter_next(line, at))
-    if (!g_strv_contains(known, json_object_iter_key(at)))
-      return REFUSE(reader, "unknown member \"%.100s\"", json_object_iter_key(at));
-  return TRUE;
-}
-
 static gboolean read_type(const Reader *reader, const json_t *line, CliEntry *entry) {
-  const char *type = text_of(line, "type");
+  const char *type = cli_member_text(line, "type");
   const json_t *deletes = json_object_get(line, "delete");
   entry->type = g_strcmp0(type, "directory") == 0 ? CLI_ENTRY_DIRECTORY
                 : g_strcmp0(type, "symlink") == 0 ? CLI_ENTRY_SYMLINK
                                                   : CLI_ENTRY_VALUE;
   if (type != NULL && entry->type == CLI_ENTRY_VALUE)
-    return REFUSE(reader, "\"type\" must be \"directory\" or \"symlink\"");
-  if (deletes != NULL && !json_is_boolean(deletes))
-    return REFUSE(reader, "\"delete\" must be true or false");
+    return REFUSE_MEMBER(reader, "type");
   if (json_is_true(deletes) && entry->type == CLI_ENTRY_DIRECTORY)
     return REFUSE(reader, "a directory cannot be deleted");
   if (json_is_true(deletes)) {
@@ -201,18 +254,18 @@ static gboolean read_type(const Reader *reader, const json_t *line, CliEntry *en
 
 /* Reads the value, mode and deadline. */
 static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry) {
-  const char *mode = text_of(line, "mode");
+  const char *mode = cli_member_text(line, "mode");
   g_autoptr(GBytes) value = NULL;
-  if (!read_bytes(reader, line, "value", &value))
+  if (!read_bytes(reader, line, "value", "value_base64", &value))
     return FALSE;
   const gboolean is_directory = entry->type == CLI_ENTRY_DIRECTORY;
   if (is_directory && value != NULL)
     return REFUSE(reader, "a directory cannot have a value");
   if (!is_directory && value == NULL)
-    return (entry->action.has_condition && !qfs_json_has(line, "ttl")) ||
+    return (entry->action.has_condition && cli_member(line, "ttl") == NULL) ||
            REFUSE(reader, "the key has neither \"value\", \"value_base64\" nor \"delete\"");
   if (mode != NULL && !cli_entry_parse_mode(entry, mode))
-    return REFUSE(reader, "\"mode\" must be an octal string such as \"0644\", without set-ID bits");
+    return REFUSE_MEMBER(reader, "mode");
   entry->action.is_mode_listed = TRUE;
   if (!read_deadline(reader, line, &entry->action))
     return FALSE;
@@ -223,10 +276,10 @@ static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry
 }
 
 static gboolean read_top_mode(const Reader *reader, const json_t *line) {
-  const char *text = text_of(line, "top_mode");
+  const char *text = cli_member_text(line, "top_mode");
   CliEntry top = {.type = CLI_ENTRY_DIRECTORY};
   if (text != NULL && !cli_entry_parse_mode(&top, text))
-    return REFUSE(reader, "\"top_mode\" must be an octal string such as \"0700\"");
+    return REFUSE_MEMBER(reader, "top_mode");
   if (text != NULL)
     reader->reading->top_mode &= (int)top.action.mode;
   return TRUE;
@@ -234,8 +287,8 @@ static gboolean read_top_mode(const Reader *reader, const json_t *line) {
 
 static gboolean read_line(Reader *reader, json_t *line) {
   g_autoptr(GBytes) key = NULL;
-  if (!check_members(reader, line) || !read_top_mode(reader, line) ||
-      !read_bytes(reader, line, "key", &key))
+  if (!cli_members_check(reader->stream, &line_format, line, 0) || !read_top_mode(reader, line) ||
+      !read_bytes(reader, line, "key", "key_base64", &key))
     return FALSE;
   if (key == NULL)
     return REFUSE(reader,
@@ -249,58 +302,108 @@ static gboolean read_line(Reader *reader, json_t *line) {
 /* ---- Consul and etcd ---- */
 
 /* Adds a key of another store, in which a final slash marks a directory. */
-static gboolean add_exported(Reader *reader, const json_t *pair, gboolean is_key_base64) {
-  const json_t *encoded = json_object_get(pair, "value");
-  g_autoptr(GBytes) key = decode(json_object_get(pair, "key"), is_key_base64),
-                    value = encoded == NULL || json_is_null(encoded) ? g_bytes_new(NULL, 0)
-                                                                     : decode(encoded, TRUE);
-  if (key == NULL || value == NULL)
-    return REFUSE(reader, "an element lacks a valid \"key\", or its \"value\" is not base64");
+static gboolean add_exported(Reader *reader, const json_t *pair, gsize position,
+                             gboolean is_key_base64) {
+  g_autoptr(GBytes) key = cli_member_bytes(pair, "key", is_key_base64),
+                    value = cli_member_bytes(pair, "value", TRUE);
+  if (key == NULL)
+    return REFUSE(reader, "element %" G_GSIZE_FORMAT " has no \"key\"", position);
+  if (value == NULL)
+    value = g_bytes_new(NULL, 0);
   gsize len;
   const char *name = g_bytes_get_data(key, &len);
-  const gboolean is_directory = len > 0 && name[len - 1] == '/' && g_bytes_get_size(value) == 0;
+  const gboolean is_folder = len > 0 && name[len - 1] == '/',
+                 is_directory = is_folder && g_bytes_get_size(value) == 0;
   const gsize skipped = len > 0 && name[0] == '/';
   if (is_directory && len == 1)
     return TRUE;
   CliEntry *entry = add_entry(reader, len > 0 ? name + skipped : "", len - skipped - is_directory);
   entry->type = is_directory ? CLI_ENTRY_DIRECTORY : CLI_ENTRY_VALUE;
   entry->action.verb = CLI_VERB_PUT;
+  if (is_folder && !is_directory)
+    entry->objection = "is a folder with a value, which a directory cannot hold; rename the key or "
+                       "empty its value";
   return is_directory || set_value(reader, entry, g_steal_pointer(&value));
 }
 
+static const char *or_default(const char *name) {
+  return name != NULL && *name != '\0' ? name : "default";
+}
+
+/* The keys of two namespaces would end up in one tree, where nothing tells them apart. */
+static gboolean check_namespace(Reader *reader, const json_t *pair) {
+  const char *partition = or_default(cli_member_text(pair, "partition")),
+             *namespace = or_default(cli_member_text(pair, "namespace"));
+  if (reader->namespace == NULL) {
+    reader->partition = g_strdup(partition);
+    reader->namespace = g_strdup(namespace);
+  }
+  return (strcmp(partition, reader->partition) == 0 && strcmp(namespace, reader->namespace) == 0) ||
+         REFUSE(reader,
+                "the export mixes the namespaces '%.64s/%.64s' and '%.64s/%.64s' "
+                "(partition/namespace); "
+                "export each on its own, and import it into its own directory",
+                reader->partition, reader->namespace, partition, namespace);
+}
+
 static gboolean read_consul(Reader *reader, const json_t *pairs) {
-  const json_t *pair;
-  for (gsize i = 0; (pair = json_array_get(pairs, i)) != NULL; i++) {
-    /* The values of any other array might be plain text that only looks like base64. */
-    if (!json_is_real(json_object_get(pair, "flags")) || !qfs_json_has(pair, "value"))
-      return REFUSE(reader,
-                    "an array must be the output of 'consul kv export', whose elements have "
-                    "\"key\", \"flags\" and \"value\"; split another one with \"jq '.[]'\"");
-    reader->reading->flagged += json_real_value(json_object_get(pair, "flags")) != 0;
-    if (!add_exported(reader, pair, FALSE))
+  json_t *pair;
+  for (gsize i = 1; (pair = json_array_get(pairs, i - 1)) != NULL; i++) {
+    /* Consul needs no flags, but in any other array plain text might only look like base64. */
+    if (cli_member(pair, "key") != NULL && cli_member(pair, "flags") == NULL)
+      return REFUSE(
+          reader,
+          "element %" G_GSIZE_FORMAT " lacks the \"flags\" of 'consul kv export', so the "
+          "encoding of the values is unknown; if they are base64, as for Consul, convert the "
+          "input with \"jq 'map(.flags //= 0)'\"; if they are plain text, with \"jq '.[]'\"",
+          i);
+    if (!cli_members_check(reader->stream, &consul_format, pair, i) ||
+        !check_namespace(reader, pair))
+      return FALSE;
+    /* Consul's API prints null for an empty value, but nothing in Consul omits the member. */
+    if (!qfs_json_has(pair, "value"))
+      return REFUSE(reader, "element %" G_GSIZE_FORMAT " has no \"value\"", i);
+    reader->reading->flagged += cli_member_integer(pair, "flags") != 0;
+    if (!add_exported(reader, pair, i, FALSE))
       return FALSE;
   }
   return TRUE;
 }
 
-static gboolean read_etcd(Reader *reader, const json_t *response) {
-  const json_t *pairs = json_object_get(response, "kvs"), *pair;
-  if (json_is_true(json_object_get(response, "more")) ||
-      json_real_value(json_object_get(response, "count")) > (double)json_array_size(pairs))
-    return REFUSE(reader, "etcdctl has printed only a part of the keys; run it without --limit");
-  for (gsize i = 0; (pair = json_array_get(pairs, i)) != NULL; i++)
-    if (json_real_value(json_object_get(pair, "lease")) != 0)
-      reader->reading->leased++;
-    else if (!add_exported(reader, pair, TRUE))
+static gboolean read_etcd(Reader *reader, json_t *listing) {
+  if (!cli_members_check(reader->stream, &listing_format, listing, 0))
+    return FALSE;
+  const json_t *pairs = cli_member(listing, "kvs");
+  if (json_is_true(cli_member(listing, "more")) ||
+      cli_member_integer(listing, "count") > (double)json_array_size(pairs))
+    return REFUSE(reader, "etcd has listed only a part of the keys; list them without --limit, "
+                          "--count-only or a filter");
+  gboolean has_values = FALSE;
+  json_t *pair;
+  for (gsize i = 1; (pair = json_array_get(pairs, i - 1)) != NULL; i++) {
+    if (!cli_members_check(reader->stream, &etcd_format, pair, i))
       return FALSE;
-  return TRUE;
+    has_values |= cli_member(pair, "value") != NULL;
+    if (cli_member_integer(pair, "lease") != 0)
+      reader->reading->leased++;
+    else if (!add_exported(reader, pair, i, TRUE))
+      return FALSE;
+  }
+  return has_values || json_array_size(pairs) == 0 ||
+         REFUSE(reader,
+                "no key in etcd's listing has a value; list them without --keys-only, or see "
+                "'man quorumfs' if all values really are empty");
 }
 
 static gboolean read_value(Reader *reader, json_t *value) {
-  if (json_is_object(value) && !qfs_json_has(value, "header"))
+  /* `etcdctl watch` capitalises its members. */
+  if (json_is_object(value) && !qfs_json_has(value, "header") && !qfs_json_has(value, "Header"))
     return read_line(reader, value);
   if (!reader->reading->takes_exports)
     return REFUSE(reader, "expected an object with \"key\"; 'quorumfs import' takes exports");
+  if (reader->reading->timestamps != CLI_TIMESTAMPS_IGNORE)
+    return REFUSE(reader, "--timestamps needs the lines of 'quorumfs get --json'; the exports of "
+                          "Consul and etcd have no timestamps");
   return json_is_array(value) ? read_consul(reader, value) : read_etcd(reader, value);
 }
 
@@ -319,5 +422,7 @@ int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *e
   if (status == CLI_OK && reader.spool >= 0 && !map_spooled(&reader))
     status = CLI_FAILED;
   cli_fd_close(reader.spool);
+  g_free(reader.partition);
+  g_free(reader.namespace);
   return status;
 }

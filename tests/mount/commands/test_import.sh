@@ -47,12 +47,25 @@ variant() { # NAME COMMAND...
 variant "CRLF" sed 's/$/\r/'
 variant "a blank line after each" sed G
 variant "a byte-order mark" sed '1s/^/\xef\xbb\xbf/'
+utf16() { sed '1s/^/\xef\xbb\xbf/; s/$/\r/' | iconv -f UTF-8 -t "UTF-16$1"; }
+variant "little-endian UTF-16" utf16 LE
+variant "big-endian UTF-16" utf16 BE
+variant "null for each absent member" jq '{key, key_base64, type, value, value_base64, mode, expires, ttl, delete}'
 variant "a missing final newline" head -c -1
 variant "the layout of jq" jq .
 variant "the order" tac
 variant "a dry run in between" import --dry-run --json elsewhere
 passes "a dry run creates nothing" test ! -e elsewhere
 chmod -R u+w variant* && rm -r variant*
+
+# With the shift, a surrogate pair straddles the end of a buffer.
+for shift in "" x; do
+  jq -nj --arg shift "$shift" '$shift + "\ud83d\ude00" * 50000' >"$work/wide"
+  printf '{"key":"k","value":"%s"}\n' "$(cat "$work/wide")" | utf16 LE >"$work/utf-16"
+  import -q wide "$work/utf-16"
+  passes "a long file in UTF-16 is converted${shift:+ at any offset}" cmp wide/k "$work/wide"
+done
+rm -r wide
 
 random_bytes 3M >"$work/large"
 echo old >app/linked && ln app/linked app/twin
@@ -112,6 +125,20 @@ etcd='{"header":{"cluster_id":14841639068965178418,"revision":9},"kvs":[{"key":"
 is "$(import etcd <<<"$etcd" 2>/dev/null)" "imported 2 keys; skipped 1 with a lease" "etcdctl's JSON is imported"
 is "$(tree etcd | xargs)" "app d 755 app/port f 644 empty f 644 app/port:80" "its leading slashes are removed"
 
+is "$(sed -E 's/:([0-9]+)/:"\1"/g' <<<"$etcd" | import gateway 2>/dev/null)" \
+  "imported 2 keys; skipped 1 with a lease" "the quoted numbers of etcd's gateway are read"
+is "$(import etcd <<<'{"header":{"revision":9}}')" "imported 0 keys" "an empty listing is accepted"
+keys_only=$(jq -c 'del(.kvs[].value)' <<<"$etcd")
+is "$(jq '.kvs[].value = ""' <<<"$keys_only" | import blank 2>/dev/null)" "imported 2 keys; skipped 1 with a lease" \
+  "values that are explicitly empty are accepted"
+passes "keys of one namespace are accepted" import consul \
+  <<<'[{"key":"a","flags":0,"value":"","namespace":"n"},{"key":"b","flags":0,"value":"","namespace":"n"}]'
+array='[{"key":"k","value":"ODA="}]'
+advice=$(import advised <<<"$array" 2>&1)
+is "$(grep -o "jq '[^']*'" <<<"$advice" | cut -d "'" -f 2 | while read -r filter; do
+  jq "$filter" <<<"$array" | import -q advised && cat advised/k && echo
+done | xargs)" "80 ODA=" "an array without flags gets a conversion for base64, and one for plain text"
+
 # ---- Bad input ----
 
 before=$(tree .)
@@ -143,7 +170,27 @@ refused 2 "both a file and the directory" "nothing is written through a link" \
   '{"key":"l","type":"symlink","value":"/tmp"} {"key":"l/x","value":""}'
 refused 2 "consul kv export" "an array of lines is not taken for base64" '[{"key":"a","value":"abcd"}]'
 refused 2 "only a part" "a part of etcd's keys is refused" "${etcd/\"count\"/\"more\":true,\"count\"}"
-fails_with 2 UTF-16 "UTF-16 is named" import app <(iconv -t UTF-16 "$work/lines")
+refused 2 "only a part" "a quoted count is compared" '{"header":{},"count":"3"}'
+refused 2 "--keys-only" "a listing without values is refused" "$keys_only"
+refused 2 "not that of txn" "the reply of a transaction is refused" '{"header":{},"succeeded":true,"responses":[]}'
+for change in '.kvs = {}' '.more = "true"' '.count = "3x"' '.kvs[2].lease = ""' '.kvs[2].lease = true' \
+  '.kvs[0].value = 80'; do
+  refused 2 "must be" "a listing with $change is refused" "$(jq "$change" <<<"$etcd")"
+done
+refused 2 'element 2: unknown member "Value"' "a mistyped member of a listing is named" \
+  "$(jq '.kvs[1].Value = "eA=="' <<<"$etcd")"
+for member in namespace partition; do
+  refused 2 "mixes the namespaces" "an export with a second $member is refused" \
+    "$(jq -n "[{key: \"a\"}, {key: \"b\", $member: \"x\"}] | map(. + {flags: 0, value: \"\"})")"
+done
+refused 2 "folder with a value" "a folder with a value is named" '[{"key":"a/","flags":0,"value":"DQo="}]'
+fails_with 2 'has no "timestamp"' "--timestamps keep needs a timestamp" import --timestamps keep app \
+  <<<'{"key":"conf/port","value":"1"}'
+fails_with 2 "have no timestamps" "--timestamps keep refuses an export" import --timestamps keep app <<<"$etcd"
+fails_with 2 "byte-order mark" "UTF-16 without its mark is named" import app <(iconv -t UTF-16LE "$work/lines")
+fails_with 2 "line 8: the UTF-16 text" "half a character is refused" import app <(utf16 LE <"$work/lines" | head -c -1)
+fails_with 2 "line 9: the UTF-16 text" "a lone surrogate is refused" import app \
+  <(utf16 BE <"$work/lines" && printf '\xdc\0\0\n')
 fails_with 2 "invalid JSON" "endless junk is refused" import app /dev/zero
 fails_with 1 "Is a directory" "a directory is no input" import app "$work"
 
