@@ -7,9 +7,7 @@
 
 void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint64 ceiling) {
   g_assert(id < (1u << QFS_CLOCK_ID_BITS));
-  clock->last = floor;
-  clock->ceiling = ceiling;
-  clock->id = id;
+  *clock = (QfsHybridClock){.last = floor, .ceiling = ceiling, .id = id};
 }
 
 static guint64 at_wall(const QfsHybridClock *clock, gint64 wall_ms) {
@@ -25,6 +23,8 @@ static guint64 successor(const QfsHybridClock *clock) {
 }
 
 guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms) {
+  if (clock->is_stopped)
+    return 0;
   guint64 next = MAX(at_wall(clock, wall_ms), successor(clock));
   if (next > clock->ceiling)
     return 0;
@@ -36,8 +36,15 @@ guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms) {
 
 guint64 qfs_hybrid_clock_wanted_ceiling(const QfsHybridClock *clock, gint64 wall_ms,
                                         guint ahead_ms) {
+  if (clock->is_stopped)
+    return clock->last;
   return MAX(at_wall(clock, wall_ms) + ((guint64)ahead_ms << QFS_CLOCK_MS_SHIFT),
              successor(clock) + ((guint64)COUNTER_RESERVE_MS << QFS_CLOCK_MS_SHIFT));
+}
+
+guint64 qfs_hybrid_clock_stop(QfsHybridClock *clock) {
+  clock->is_stopped = TRUE;
+  return MAX(clock->last, 1);
 }
 
 guint64 qfs_hybrid_clock_lead_s(const QfsHybridClock *clock, gint64 wall_ms) {

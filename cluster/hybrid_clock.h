@@ -9,6 +9,8 @@
  * - The clock issues no timestamp above its ceiling. The caller stores a new ceiling durably
  *   on a majority of the nodes before raising it here, and a new clock starts above the stored
  *   ceiling. Timestamps therefore also increase across restarts.
+ * - A clock that has been stopped issues nothing, so the stored ceiling may then be lowered to its last
+ *   timestamp. The next clock then starts at the true time, and not ahead of it.
  * - Explicit timestamps: Timestamps supplied by users never advance the clock, even if they are
  *   far in the future.
  *
@@ -25,17 +27,20 @@ typedef struct {
   guint64 last;    /* The greatest timestamp issued so far, or the initial lower bound. */
   guint64 ceiling; /* The greatest timestamp that the clock may issue. */
   guint id;
+  gboolean is_stopped;
 } QfsHybridClock;
 
 /* Initializes a clock that issues timestamps greater than `floor` and at most `ceiling`. The
  * caller must already have saved `ceiling` on stable storage. */
 void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint64 ceiling);
 /* Returns the next timestamp, or 0 if that would exceed the clock's upper limit (`ceiling`). The
- * caller must then raise the limit and try again. */
+ * caller must then raise the limit and try again, unless the clock is stopped. */
 guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms);
 /* Returns the upper limit for timestamps that the caller should save so that the clock can run
  * for another `ahead_ms` milliseconds. */
 guint64 qfs_hybrid_clock_wanted_ceiling(const QfsHybridClock *clock, gint64 wall_ms,
                                         guint ahead_ms);
+/* Stops the clock for good, and returns the lowest positive ceiling that covers its timestamps. */
+guint64 qfs_hybrid_clock_stop(QfsHybridClock *clock);
 /* Returns by how many seconds the timestamps are ahead of the wall clock, or 0 if they are not. */
 guint64 qfs_hybrid_clock_lead_s(const QfsHybridClock *clock, gint64 wall_ms);

@@ -65,8 +65,9 @@
  * - Merging keeps the greater version in a total order, so it is commutative, associative and
  *   idempotent.
  *       (N) sim_check_merge: ties_reversed, timestamps_signed, tombstone_loses_ties
- * - The epoch, view, generation and clock ceiling that a node has stored never decrease.
- *       (N) sim_check_promises: stale_epoch_accepted
+ * - The epoch, view, generation and clock ceiling that a node has stored never decrease. Only a shutdown
+ *   lowers the ceiling, and not below a timestamp that was issued.
+ *       (N) sim_check_promises: stale_epoch_accepted, final_ceiling_too_low
  * - A replica is wiped only if it has lost data, and at most once per request.
  *       (N) sim_check_wipe: wipe_repeated
  * - Corrupt bytes never reach a reader.
@@ -195,7 +196,7 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
  * on it. */
 void sim_check_caught_up(Sim *sim, guint node);
 /* Checks that an update of the node's metadata does not lower its epoch, view, generation or
- * clock ceiling. */
+ * clock ceiling, except that a shutdown returns the unused timestamps. */
 void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsNodeMeta *new);
 /* Checks that the newest acknowledged version of key `name` is still on a write quorum. Checks
  * all keys if `name` is NULL. */

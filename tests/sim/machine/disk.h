@@ -12,7 +12,8 @@
  * - A replica is never wiped unless it has lost synced data or was evicted. A power failure is no
  *   reason for a wipe.
  * - After a failed step, the node works again only after its replica has been reopened.
- * - A node's stored epoch, view, generation and clock ceiling never decrease.
+ * - A node's stored epoch, view, generation and clock ceiling never decrease, except that a shutdown
+ *   returns the unused timestamps.
  * - A replica is reported as corrupt only if a fault has damaged it. A crash or a power failure
  *   is no such fault.
  */

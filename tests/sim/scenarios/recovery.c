@@ -1,5 +1,6 @@
 /* recovery.c - tests that the decisions of a recovery still hold when the next start
  * finds different nodes (recovery.c, degraded_start.c). */
+#include "cluster/hybrid_clock.h"
 #include "harness.h"
 
 #include <string.h>
@@ -605,6 +606,30 @@ static void test_timestamps_grow_although_the_clock_jumps(void) {
   harness_free(harness);
 }
 
+static gboolean is_closed(Harness *harness, gconstpointer unused) {
+  return qfs_coordinator_is_quiet(harness->coordinator);
+}
+
+static guint64 put_after_shutdown(Harness *harness, const char *key) {
+  qfs_coordinator_shutdown(harness->coordinator);
+  harness_run_until(harness, is_closed, NULL);
+  harness_lose_power(harness, 0);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_node_set_all(3));
+  return harness_row(harness, 1, key)->timestamp;
+}
+
+static void test_shutdown_returns_unused_timestamps(void) {
+  Harness *harness = harness_new(3, 3);
+  put_after_shutdown(harness, "first");
+  const guint64 second = put_after_shutdown(harness, "second");
+  g_assert_cmpint(second >> QFS_CLOCK_MS_SHIFT, <=, harness->env.wall_ms(&harness->env));
+  harness->wall_offset_ms = -3600 * G_GINT64_CONSTANT(1000);
+  g_assert_cmpuint(put_after_shutdown(harness, "third"), >, second);
+  harness_free(harness);
+}
+
 static void test_write_survives_eviction_of_only_member(gconstpointer is_interrupted) {
   Harness *harness = harness_new(3, 3);
   harness_make_unavailable(harness, 2);
@@ -670,6 +695,8 @@ void add_recovery_scenarios(void) {
                         test_write_survives_eviction_of_only_member);
   harness_add("/recovery/timestamps-grow-although-the-clock-jumps",
               test_timestamps_grow_although_the_clock_jumps);
+  harness_add("/recovery/shutdown-returns-unused-timestamps",
+              test_shutdown_returns_unused_timestamps);
   harness_add("/recovery/adopts-newer-view-from-a-late-node",
               test_adopts_newer_view_from_a_late_node);
   harness_add("/recovery/interrupted-degraded-start-is-resumed",
