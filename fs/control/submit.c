@@ -9,6 +9,17 @@ gboolean control_trusts(const QfsCaller *caller) {
   return caller->uid == 0 || caller->uid == geteuid();
 }
 
+static void view_closed(QfsRequest *request, gpointer unused) {
+  qfs_request_free(request);
+}
+
+void control_close_view(QfsEngine *engine, guint64 view) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, view_closed, NULL);
+  request->snapshots.action = QFS_SNAPSHOTS_CLOSE_VIEW;
+  request->snapshots.id = view;
+  qfs_engine_submit(engine, request);
+}
+
 void control_submit(QfsControl *control, QfsRequest *request, const gint *is_interrupted) {
   request->is_interrupted = is_interrupted;
   if (!qfs_request_is_interrupted(request)) {

@@ -144,7 +144,7 @@ static char *mount_options(const CopyEndpoint *endpoint) {
     return g_strdup(endpoint->options);
   if (endpoint->is_target && endpoint->store != NULL &&
       !qfs_store_probe(endpoint->store, NULL, &nodes, &replicas))
-    return g_strdup("ephemeral,nodes=1");
+    return g_strdup("ephemeral");
   return g_strconcat(endpoint->options, ",ro", NULL);
 }
 

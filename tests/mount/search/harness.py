@@ -192,6 +192,13 @@ def new_store(*options, hosts=1):
             mount.unmount()
 
 
+def make_twins(root, paths):
+    """Creates files below the mount point `root` that share their timestamp and all their times."""
+    with new_directory() as home:
+        must(Path(QUORUMFS).parent / "tests/lib/twins", home / "store", *paths)
+        must(QUORUMFS, "copy", "--merge", home / "store", root)
+
+
 # ---- Searching ----
 
 

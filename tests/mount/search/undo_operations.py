@@ -14,6 +14,7 @@ from harness import LIBC, QUORUMFS, must
 
 AT_FDCWD = -100
 RENAME_EXCHANGE = 2
+FIRST_FILES = "d/a", "d/b", "e/a"
 serial = itertools.count()
 
 
@@ -59,7 +60,7 @@ def set_up(directory):
     os.chdir(directory)
     os.mkdir("d")
     os.mkdir("e")
-    for path in "d/a", "d/b", "e/a":
+    for path in FIRST_FILES:
         overwrite(path, fresh())
 
 

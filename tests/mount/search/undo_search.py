@@ -27,7 +27,7 @@ from pathlib import Path
 import harness
 import undo_oracle as oracle
 from harness import ETCD_OPTIONS, QUORUMFS, SEED, WORK, must
-from undo_operations import CHANGES, OPERATIONS, REHEARSED, SNAPSHOTS, set_up
+from undo_operations import CHANGES, FIRST_FILES, OPERATIONS, REHEARSED, SNAPSHOTS, set_up
 from undo_oracle import File, Wrong, look, require
 
 BATCH_SIZE = 30 if ETCD_OPTIONS else 60
@@ -79,6 +79,11 @@ class Case:
     @property
     def needs_times(self):
         return any("TIME" in command for command in self.commands)
+
+    @property
+    def has_twins(self):
+        """Whether the first files share all their times. The rows of the guide are about ordinary files."""
+        return not guide_commands(self.history) and self.choose((True, True, False))
 
     def choose(self, items):
         """Makes a random choice that is the same when the history is run alone."""
@@ -375,8 +380,11 @@ def quiet_second(mount):
 def play(cases, mount):
     """Runs the histories and records their trees. Returns a time before each step, if the commands need that."""
     times = []
+    twins = [f"{number}/{path}" for number, case in enumerate(cases) if case.has_twins for path in FIRST_FILES]
+    if twins:
+        harness.make_twins(mount, twins)
     for number, case in enumerate(cases):
-        set_up(mount / str(number))
+        (os.chdir if case.has_twins else set_up)(mount / str(number))
         case.trees.append(look())
     for step, name in enumerate(cases[0].history):
         if cases[0].needs_times:

@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+# Goal: `quorumfs copy` reads a busy source at one point in time, and the later of two changes wins.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=120000
+to=$work/to
+mkdir "$to"
+mnt=$to store=$to.store mount_store nodes=1,faults || exit 1
+mount_store nodes=1,history=0 || exit 1
+late=b/1/2/3/4/5/6/7/8/9/key
+
+# Starts a copy of the pair DIR/a and DIR/$late, and pauses it between the two.
+start_copy() { # DIR
+  "$QUORUMFS" txn -q "$mnt" put "$1/a" old put "$1/$late" old || exit 1
+  echo 500ms >"$to/.quorumfs/nodes/1/delay"
+  "$QUORUMFS" copy -q "$mnt" "$to" >"$work/said" 2>&1 &
+  copier=$!
+  within 120 grep -q " $1/a$" "$to/.quorumfs/events" && pause_process "$copier"
+  echo 0ms >"$to/.quorumfs/nodes/1/delay"
+  "$QUORUMFS" txn -q "$mnt" put "$1/a" new put "$1/$late" new
+}
+finish_copy() { # DIR: sets `result` to the status, the messages and the pair in the target.
+  kill -CONT "$copier"
+  wait "$copier"
+  result="$? $(cat "$work/said")$(cat "$to/$1/a") $(cat "$to/$1/$late")"
+}
+
+start_copy first
+finish_copy first
+is "$result" "0 old old" "copy does not split a transaction that commits meanwhile"
+
+mkdir "$mnt/ballast"
+head -c $((4400 * 16000)) /dev/zero >"$work/ballast" && split -b 16000 "$work/ballast" "$mnt/ballast/"
+"$QUORUMFS" copy -q "$mnt" "$to"
+echo target >"$to/both"
+start_copy second
+echo source >"$mnt/both"
+rm -r "$mnt/ballast" # The source cannot keep that many old values.
+finish_copy second
+is "$result $(cat "$to/both")" "0 new new source" \
+  "if the source drops its old state, copy repeats its pass, and forgets the differences of the first"
+
+unmount_store && mount_store || exit 1
+echo earlier >"$mnt/both"
+sleep 0.01 # Timestamps count milliseconds.
+echo later >"$to/both"
+"$QUORUMFS" copy -q --merge "$mnt" "$to"
+is "$(cat "$to/both")" later "the later change wins, although the source was just mounted again"
+
+is_empty "$("$QUORUMFS" copy -q --dry-run "$mnt" "store=$work/new" 2>&1)" "a dry run into a new store gives no warning"
+"$QUORUMFS" umount -q "$to"
+finish
