@@ -84,6 +84,26 @@ done
 passes "new times of a public directory do not count as an opening" undelete always_public/f
 is_empty "$("$QUORUMFS" diff open now closed_later)" "diff ignores that a directory was closed and opened again"
 
+# --- directories that were private at an overwrite ---
+mkdir -m 700 widened sold && mkdir -m 700 widened/inner && mkdir sold/sub
+secrets=(widened/{f,own,mode,inner/f} sold/sub/{f,removed})
+echo secret | tee "${secrets[@]}" >widened/same && chmod 600 widened/own
+"$QUORUMFS" snapshot create secret "$mnt" >/dev/null
+echo public | tee widened/{f,own,inner/f} >sold/sub/f && rm sold/sub/removed && chmod 600 widened/mode
+chmod 755 widened && chown 5001 sold
+for arguments in {previous,secret}" "{widened/f,sold/sub/f,sold/sub/removed} "secret widened/mode" "secret sold/sub"; do
+  # shellcheck disable=SC2086
+  fails_with 1 "a directory above it" "restore --at $arguments is refused" "$QUORUMFS" restore -q --at $arguments
+done
+for arguments in "previous widened/own" "secret widened/inner/f" "secret widened/same"; do
+  # shellcheck disable=SC2086
+  "$QUORUMFS" restore -q --at $arguments
+  is "$? $(cat "${arguments#* }")" "0 secret" "restore --at $arguments shows nobody more, and works"
+done
+is_empty "$(as 5001 grep -s secret "${secrets[@]}" || true)" "no other user can read a secret"
+"$QUORUMFS" restore -q --at secret widened
+is "$? $(stat -c %a widened) $(cat widened/f)" "0 700 secret" "restoring the directory returns the value"
+
 # replaced OLD NEW: prints the status of undelete after a directory with the ACL OLD has given way to one with NEW.
 replaced() {
   local d
