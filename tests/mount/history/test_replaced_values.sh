@@ -66,6 +66,24 @@ touch "$mnt/empty" && echo value >"$mnt/empty"
 is "$(entries "$mnt/empty")" 0 "an empty value is not kept"
 { printf sa && printf me; } >"$mnt/same" && printf same >"$mnt/same" && "$QUORUMFS" put -q "$mnt/same" same
 is "$(entries "$mnt/same")" 0 "an identical value is not kept"
+# XXH3 multiplies two words, of which the first becomes 0 if it equals the start of its secret.
+collide() { printf '\xb8\xfe\x6c\x39\x23\xa4\x4b\xbe%s0123456789abcdef' "$1"; }
+collide AAAAAAAA >"$mnt/forged" && collide BBBBBBBB >"$mnt/forged"
+passes "a different value with the same digest is kept" returns "$mnt/forged" <(collide AAAAAAAA)
+# In a long input, it adds each word to a sum, and the product of the word's halves vanishes in the same way.
+collide_large() {
+  python3 -c 'import sys
+value, high = bytearray(2 << 20), int(sys.argv[1])
+value[0:8] = bytes.fromhex("b8fe6c39") + high.to_bytes(4, "little")
+value[64:72] = bytes.fromhex("7c01812c") + (3 - high).to_bytes(4, "little")
+sys.stdout.buffer.write(value)' "$1"
+}
+for n in 1 2; do
+  collide_large $n | "$QUORUMFS" put -q "$mnt/forged-large" - || exit 1
+  digests[n]=$(getfattr --absolute-names --only-values -n user.quorumfs.digest "$mnt/forged-large")
+done
+is "${digests[1]}" "${digests[2]}" "two large values have the same digest"
+passes "the first is kept too" returns "$mnt/forged-large" <(collide_large 1)
 "$QUORUMFS" put -q --ttl 1h "$mnt/lease" first && "$QUORUMFS" put -q "$mnt/lease" second
 is "$(entries "$mnt/lease")" 0 "a value that had a deadline is not kept"
 
