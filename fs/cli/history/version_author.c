@@ -52,13 +52,19 @@ static QfsRecord *record_of(const CliHistory *history, json_t *status, QfsWhere 
   return snapshot != 0 ? look_up_path(channel, snapshot, history->key) : NULL;
 }
 
-QfsAuthor qfs_version_author(const CliHistory *history, json_t *status, QfsWhere where,
-                             const char *when, const QfsVersion *version) {
+QfsRecord *qfs_version_record(const CliHistory *history, json_t *status, QfsWhere where,
+                              const char *when, const QfsVersion *version) {
   g_autoptr(QfsRecord) record = record_of(history, status, where, when);
   const struct timespec ctime = version->st.st_ctim;
   /* A current file may have changed since it was found. A directory's times are stored late. */
   const gboolean has_changed =
       record != NULL && where == QFS_IN_LIVE_TREE && !S_ISDIR(version->st.st_mode) &&
       record->attr.ctime_ns != ctime.tv_sec * G_GINT64_CONSTANT(1000000000) + ctime.tv_nsec;
-  return qfs_author_of(has_changed ? NULL : record);
+  return has_changed ? NULL : g_steal_pointer(&record);
+}
+
+QfsAuthor qfs_version_author(const CliHistory *history, json_t *status, QfsWhere where,
+                             const char *when, const QfsVersion *version) {
+  g_autoptr(QfsRecord) record = qfs_version_record(history, status, where, when, version);
+  return qfs_author_of(record);
 }
