@@ -43,7 +43,9 @@ is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused moun
 
 random_bytes 5M >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
-mount_host a "$signed" && "$QUORUMFS" config -q "$work/a" gc_delay=3s history=0 || exit 1
+mount_host a "$signed" || exit 1
+is "$("$QUORUMFS" config "$work/a" gc_delay)" 1h "a mount with a bucket saves a delay that is long enough for a backup"
+"$QUORUMFS" config -q "$work/a" gc_delay=3s history=0 || exit 1
 passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
 mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
 mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" \
@@ -51,6 +53,8 @@ mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" \
 
 AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
   AWS_REGION=eu-test-1 mount_host b "$chunks,gc_delay=3s" || exit 1
+unmount_host a && mount_host a "$signed" || exit 1
+is "$("$QUORUMFS" config "$work/a" gc_delay)" 3s "but keeps a saved one"
 echo 3 503 SlowDown >"$work/fault"
 passes "a large value is written although the first uploads fail" cp "$work/long" "$work/a/long"
 is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "exactly three S3 requests failed with status 503"
