@@ -139,9 +139,16 @@ random_bytes 200K >"$a/large" && revision=$(basename "$(present a)") && rm -r "$
 fails_with 1 "Stale file handle" "a large file whose blobs are gone gives ESTALE" cat "$b/.quorumfs/at/$revision/large"
 passes "and is not taken for corruption" "$QUORUMFS" status "$b"
 "$QUORUMFS" config -q "$a" compact=1h
-has_ended_by_gc() { "$QUORUMFS" gc "$a" && ! test -e "$at/$revision"; }
-within 120 has_ended_by_gc
-is $? 0 "gc ends the earlier revisions"
+echo secret >"$a/secret" && revision=$(basename "$(present a)") && rm "$a/secret" && "$QUORUMFS" gc -q "$a" || exit 1
+is "$(cat "$at/$revision/secret")" secret "gc keeps the revisions that compact promises"
+"$QUORUMFS" config -q "$a" compact=0
+has "$("$QUORUMFS" gc --history "$a" 2>&1)" "earlier revisions stay readable" "with compact=0, gc --history says what stays"
+is "$(cat "$at/$revision/secret")" secret "and does not compact"
+"$QUORUMFS" config -q "$a" compact=1h
+has "$("$QUORUMFS" gc --history "$a" 2>&1)" "ended all earlier revisions" "otherwise it ends the revisions"
+for host in "$a" "$b"; do
+  fails_with 1 "Stale file handle" "before it returns: ${host##*/}" cat "$host/.quorumfs/at/$revision/secret"
+done
 unmount_host b
 
 # ---- etcd is restored from a backup ----
