@@ -16,8 +16,8 @@ void qfs_history_clear(QfsCoordinator *c);
  * the historical versions that no snapshot needs. */
 void qfs_history_consider(QfsCoordinator *c);
 /* Adapts to a change of the settings, whose old values are in `previous`. If the history is now
- * disabled, all automatic snapshots are deleted. A shorter retention takes effect with the next
- * automatic snapshot. */
+ * disabled, all automatic snapshots are deleted. A shorter retention also applies to the existing
+ * ones. */
 void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous);
 /* Returns TRUE if no work on snapshots or historical versions is pending, or if none can be done at
  * present. During a shutdown, a pending sweep (sweep.h) does not count. */
