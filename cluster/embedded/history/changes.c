@@ -117,12 +117,16 @@ static void take_page(QfsCoordinator *c, QfsOp *op, const QfsMessage *page) {
   for (guint i = 0; i < page->records->len; i++)
     add_row(changes, page->records->pdata[i]);
   qfs_op_note_progress(c, op);
-  if (page->scan.has_more && page->records->len > 0)
+  if (page->scan.has_more && op->request->snapshots.is_quick) {
+    op->request->snapshots.is_incomplete = TRUE;
+    finish(c, op);
+  } else if (page->scan.has_more && page->records->len > 0) {
     scan(c, op, page->records->pdata[page->records->len - 1]);
-  else if ((changes->nodes = qfs_node_set_without_first(changes->nodes)) != 0)
+  } else if ((changes->nodes = qfs_node_set_without_first(changes->nodes)) != 0) {
     scan(c, op, NULL);
-  else
+  } else {
     next_linked(c, op);
+  }
 }
 
 static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

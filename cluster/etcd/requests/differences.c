@@ -122,9 +122,11 @@ static void step(EtcdCall *call) {
     const EtcdReply *reply = etcd_past_await(call, &d->page, d->revisions[CURRENT]);
     if (reply == NULL)
       return;
+    const gboolean has_ended = reply->outcome == ETCD_OK && merge_page(d, reply);
     if (reply->outcome != ETCD_OK) {
       etcd_call_answer(call, QFS_STALE);
-    } else if (merge_page(d, reply)) {
+    } else if (has_ended || call->request->snapshots.is_quick) {
+      call->request->snapshots.is_incomplete = !has_ended;
       call->request->snapshots.report = g_byte_array_free_to_bytes(g_steal_pointer(&d->report));
       etcd_call_answer(call, QFS_OK);
     } else {
