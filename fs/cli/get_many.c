@@ -1,4 +1,4 @@
-/* get_many.c - the client side of .quorumfs/scan (fs/util/scan_message.h).
+/* get_many.c - the client side of the verb SCAN (fs/util/scan_message.h).
  *
  * The first HELD_BYTES of the output are held back. Most dumps therefore end before a slow reader can
  * keep their read view open, and can be repeated if the store gives it up. A longer dump is written so
@@ -7,14 +7,11 @@
  */
 #include "fs/cli/get_many.h"
 #include "fs/cli/history/history.h"
-#include "storage/os/plain_file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #define HELD_BYTES (24u << 20)
 #define READ_BYTES (1u << 20)
@@ -32,10 +29,10 @@ typedef struct {
 
 typedef struct {
   CliStore *store;
-  GPtrArray *given;    /* The paths that the request has, as the user gave them. Borrowed. */
-  GByteArray *request; /* What is written to `scan`. */
-  gboolean is_single;  /* The user gave one path. */
-  gboolean reads_snapshot;
+  GPtrArray *given;  /* The paths that the request has, as the user gave them. Borrowed. */
+  GByteArray *paths; /* The data of `request`. */
+  QfsRpcMessage request;
+  gboolean is_single; /* The user gave one path. */
   int status;
 
   GString *out, *key;
@@ -127,7 +124,8 @@ static gboolean take_file(Dump *dump, const QfsScanFrame *frame, const char *nam
 }
 
 /* Returns 0, an errno value or REPORTED. */
-static int take_frame(Dump *dump, const QfsScanFrame *frame, const char *name) {
+static int take_frame(const QfsScanFrame *frame, const char *name, gpointer data) {
+  Dump *dump = data;
   if (frame->type > QFS_SCAN_END || frame->path >= dump->given->len)
     return EPROTO;
   dump->is_complete = frame->type == QFS_SCAN_END;
@@ -144,76 +142,51 @@ static int take_frame(Dump *dump, const QfsScanFrame *frame, const char *name) {
                                                                                     : 0;
 }
 
-/* Removes the whole frames from the beginning of `input`. Returns 0, an errno value or REPORTED. */
-static int take_frames(Dump *dump, GByteArray *input) {
-  QfsScanFrame frame;
-  gsize at = 0;
-  int error = 0;
-  while (error == 0 && input->len - at >= sizeof frame) {
-    memcpy(&frame, input->data + at, sizeof frame);
-    const gsize len = sizeof frame + frame.name_len + frame.data_len;
-    if (input->len - at < len)
-      break;
-    error = take_frame(dump, &frame, (const char *)input->data + at + sizeof frame);
-    at += len;
-  }
-  g_byte_array_remove_range(input, 0, (guint)at);
-  return error;
-}
-
 /* ---- The scan ---- */
 
-static int send_request(const Dump *dump, int fd) {
-  return qfs_write_all(fd, dump->request->data, dump->request->len) ? 0 : errno;
-}
-
-static int fail_open(const Dump *dump, int error) {
-  const char *reason = error == ENOENT
-                           ? "the daemon is too old for this command; mount the store again"
-                           : cli_explain_refused_open(dump->store, error);
-  if (reason == NULL)
-    return error;
-  cli_fail(error == ENOENT ? CLI_CODE_UNSUPPORTED : cli_code(error), "%s: %s", dump->store->path,
-           reason);
-  return REPORTED;
-}
-
-/* Runs one scan. Returns 0, an errno value or REPORTED. */
-static int scan(Dump *dump) {
-  g_auto(CliFd) fd = cli_open_control(dump->store, "scan", O_RDWR);
-  int error = fd < 0 ? fail_open(dump, errno) : send_request(dump, fd);
-  g_autoptr(GByteArray) input = g_byte_array_new();
-  g_string_truncate(dump->out, 0);
-  drop_notices(dump);
-  for (off_t offset = 0; error == 0 && !dump->is_complete;) {
-    const guint kept = input->len;
-    g_byte_array_set_size(input, kept + READ_BYTES);
-    const ssize_t got = pread(fd, input->data + kept, READ_BYTES, offset);
-    error = got == 0 ? EPROTO : got < 0 && errno != EINTR ? errno : 0;
-    g_byte_array_set_size(input, kept + (guint)MAX(got, 0));
-    offset += MAX(got, 0);
-    if (error == 0)
-      error = take_frames(dump, input);
+int cli_scan(const CliStore *store, const QfsRpcMessage *request, CliScanTake take, gpointer data) {
+  g_auto(CliRpc) rpc = {.fd = -1};
+  int error = cli_rpc_open(store, FALSE, &rpc);
+  const QfsRpcMessage next = {.verb = QFS_VERB_SCAN};
+  for (QfsScanFrame frame = {0}; error == 0 && frame.type != QFS_SCAN_END; request = &next) {
+    g_autoptr(QfsRpcMessage) page = NULL;
+    error = cli_rpc_call(&rpc, request, &page);
+    gsize left = 0;
+    const char *at = error == 0 ? g_bytes_get_data(page->data, &left) : NULL;
+    while (error == 0 && left >= sizeof frame) {
+      memcpy(&frame, at, sizeof frame);
+      const gsize len = sizeof frame + frame.name_len + frame.data_len;
+      error = len <= left ? take(&frame, at + sizeof frame, data) : EPROTO;
+      at += len;
+      left -= len;
+    }
+    error = error == EINTR ? 0 : error;
   }
   return error;
 }
 
 static const char *explain(const Dump *dump, int error) {
-  if (error == ESTALE && dump->reads_snapshot)
+  if (error == ESTALE && dump->request.scan.snapshot != 0)
     return "the snapshot was deleted";
   if (error == ESTALE)
     return "the store has changed too much since the command began; write the output to a file, "
            "or read smaller trees";
   if (error == ENOMEM || error == EBUSY)
     return "your commands use too much of the daemon's memory; run fewer at once";
-  const char *explanation = cli_explain(dump->store, error);
+  if (error == EPROTO)
+    return CLI_OTHER_PROTOCOL;
+  const char *explanation = error == EACCES ? cli_explain_refused_open(dump->store, error)
+                                            : cli_explain(dump->store, error);
   return explanation != NULL ? explanation : g_strerror(error);
 }
 
 static void print_dump(Dump *dump) {
   int error = ESTALE;
-  for (guint i = 0; i < TRIES_MAX && error == ESTALE && !dump->has_written; i++)
-    error = scan(dump);
+  for (guint i = 0; i < TRIES_MAX && error == ESTALE && !dump->has_written; i++) {
+    g_string_truncate(dump->out, 0);
+    drop_notices(dump);
+    error = cli_scan(dump->store, &dump->request, take_frame, dump);
+  }
   if (error > 0)
     cli_fail(error == ENOENT ? CLI_CODE_FAILED : cli_code(error), "%s: %s: %s", dump->store->path,
              dump->has_written ? "the output is incomplete" : "cannot read the keys",
@@ -225,7 +198,7 @@ static void print_dump(Dump *dump) {
 /* ---- The request ---- */
 
 static void add_text(Dump *dump, const char *text) {
-  g_byte_array_append(dump->request, (const guint8 *)text, (guint)strlen(text) + 1);
+  g_byte_array_append(dump->paths, (const guint8 *)text, (guint)strlen(text) + 1);
 }
 
 /* Adds `path` to the request, or reports why it cannot be read. Returns FALSE if it is in another store
@@ -274,8 +247,7 @@ static int open_snapshot(const CliStore *store, const char *when, guint64 *out_i
   return g_steal_fd(&top);
 }
 
-static void read_paths(Dump *dump, char **paths, QfsScanRequest head, const char *when) {
-  g_byte_array_set_size(dump->request, sizeof head);
+static void read_paths(Dump *dump, char **paths, const char *when) {
   for (char **path = paths; *path != NULL; path++) {
     if (!add_path(dump, *path)) {
       raise_status(dump, GET_ERROR);
@@ -284,8 +256,10 @@ static void read_paths(Dump *dump, char **paths, QfsScanRequest head, const char
   }
   if (dump->store == NULL)
     return;
-  g_auto(CliFd) snapshot = when != NULL ? open_snapshot(dump->store, when, &head.snapshot) : -1;
-  memcpy(dump->request->data, &head, sizeof head);
+  g_auto(CliFd) snapshot =
+      when != NULL ? open_snapshot(dump->store, when, &dump->request.scan.snapshot) : -1;
+  g_autoptr(GBytes) data = dump->request.data =
+      g_bytes_new_static(dump->paths->data, dump->paths->len);
   if (when != NULL && snapshot < 0)
     raise_status(dump, GET_ERROR);
   else
@@ -294,20 +268,20 @@ static void read_paths(Dump *dump, char **paths, QfsScanRequest head, const char
 
 int cli_get_many(char **paths, gboolean is_recursive, const char *when) {
   g_autoptr(GPtrArray) given = g_ptr_array_new();
-  g_autoptr(GByteArray) request = g_byte_array_new();
+  g_autoptr(GByteArray) texts = g_byte_array_new();
   g_autoptr(GArray) notices = g_array_new(FALSE, FALSE, sizeof(Notice));
   /* The buffer never moves. GString rounds its size up to a power of two, here 32 MiB. */
   g_autoptr(GString) out = g_string_sized_new(HELD_BYTES + 7 * READ_BYTES),
                      key = g_string_new(NULL);
   g_array_set_clear_func(notices, notice_clear);
   Dump dump = {.given = given,
-               .request = request,
+               .paths = texts,
+               .request = {.verb = QFS_VERB_SCAN, .scan.is_recursive = is_recursive},
                .is_single = paths[1] == NULL,
-               .reads_snapshot = when != NULL,
                .out = out,
                .key = key,
                .notices = notices};
-  read_paths(&dump, paths, (QfsScanRequest){.is_recursive = (guint64)is_recursive}, when);
+  read_paths(&dump, paths, when);
   cli_store_free(dump.store);
   return dump.status;
 }

@@ -13,6 +13,7 @@
  */
 #pragma once
 
+#include "fs/cli/common/rpc.h"
 #include "fs/util/scan_message.h"
 
 enum { GET_NONE = 1, GET_ERROR = 2 };
@@ -20,6 +21,11 @@ enum { GET_NONE = 1, GET_ERROR = 2 };
 /* Prints a line for each of the `paths`, and with `is_recursive` for each key below them. `when` selects
  * a snapshot, or is NULL. Blocks on the mount and on standard output. Returns the exit status. */
 int cli_get_many(char **paths, gboolean is_recursive, const char *when);
+
+/* Receives a frame, whose data follows its `name`. A result other than 0 ends the scan. */
+typedef int (*CliScanTake)(const QfsScanFrame *frame, const char *name, gpointer data);
+/* Runs the SCAN `request` to its end. Returns 0, an errno value or the result of `take`. */
+int cli_scan(const CliStore *store, const QfsRpcMessage *request, CliScanTake take, gpointer data);
 
 /* ---- Formatting (get_lines.c) ---- */
 

@@ -60,7 +60,7 @@ static char *path_below(Above above, const char *key) {
 
 /* Returns the place of `key`, which may be NULL. The caller frees *out_path, which is its path. */
 static QfsEventsPlace locate(Above above, const char *key, char **out_path) {
-  /* Prefer the path that came with the `rpc` or `copy` request, because the key's parent
+  /* Prefer the path that came with the `rpc` request, because the key's parent
    * directories may not exist. */
   char *given = key != NULL ? control_rpc_path(above.control, key) : NULL;
   *out_path = given != NULL ? given : path_below(above, key);

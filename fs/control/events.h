@@ -67,10 +67,8 @@ typedef struct {
 } QfsEventsPosition;
 
 /* Calls qfs_events_start_at for a descriptor of .quorumfs/events whose offset is 0. The number
- * changes with the form of the lines, so that no command misreads them. A daemon that is still running
- * from before an upgrade knows only the second one, whose lines have no authors. */
+ * changes with the form of the lines, so that no command misreads them. */
 #define QFS_IOCTL_EVENTS_START _IOWR('q', 5, QfsEventsPosition)
-#define QFS_IOCTL_EVENTS_START_WITHOUT_AUTHORS _IOWR('q', 3, QfsEventsPosition)
 
 typedef struct QfsEvents QfsEvents;
 typedef struct QfsEventsReader QfsEventsReader;

@@ -1,30 +1,17 @@
-/* scan_message.h - the protocol of .quorumfs/scan, through which `quorumfs get` reads several paths or
+/* scan_message.h - the data of QFS_VERB_SCAN (rpc_message.h), with which `quorumfs get` reads paths or
  * whole trees at one point in time.
  *
- * The file must be opened with O_RDWR, and each handle carries one scan with the rights of the opener.
- * The client writes a QfsScanRequest, the absolute path of the mount point, and the paths to read
- * relative to it. Each path ends with a NUL. The daemon follows the symbolic links in the paths.
+ * The first request has the absolute path of the mount point, and the paths to read relative to it. Each
+ * ends with a NUL. The daemon follows the symbolic links in the paths. A request without data continues
+ * the handle's scan.
  *
- * The client then reads from offset 0 onwards. The first read fixes the point in time. The answer is a
- * sequence of frames, each a QfsScanFrame followed by a name and data. It is complete only if it ends
- * with QFS_SCAN_END. A read that fails with EINTR may be repeated, and any other error ends the scan:
- * ESTALE means that the store no longer has that point in time, ENOMEM that the user's open control
- * files take too much memory, and EINVAL that the request is malformed.
- *
- * Both sides run on one machine, so numbers have its byte order.
+ * Each reply has the next frames, each a QfsScanFrame followed by a name and data. The scan is complete
+ * only after QFS_SCAN_END. It may be continued after EINTR, but after no other error: ESTALE means that the
+ * store no longer has that point in time, and ENOMEM that the user's open control files take too much memory.
  */
 #pragma once
 
 #include "storage/record/author.h"
-
-#define QFS_SCAN_REQUEST_MAX (8u << 20)
-
-typedef struct {
-  /* The ID of a snapshot of the embedded engine, or 0 for the present. Only root and the user who
-   * mounted the store may read snapshots. */
-  guint64 snapshot;
-  guint64 is_recursive;
-} QfsScanRequest;
 
 typedef enum {
   /* A file of any type. A directory precedes its entries, which come in memcmp order. The data is a

@@ -1,9 +1,10 @@
 /* fuzz_requests.c - fuzzes the control files below .quorumfs, which any user may try to write.
  * The inputs cover requests to `rpc`, commands, fault injection and arbitrary path names. */
-#include "fs/control/control.h"
+#include "fs/control/call.h"
 #include "fuzz.h"
 #include "tests/lib/engine_memory.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -36,6 +37,30 @@ static void use(QfsControlFile *file, FuzzInput *input) {
   g_assert_cmpuint(calls, ==, expected);
 }
 
+static void on_sent(int error, gsize written, gpointer out) {
+  *(int *)out = error;
+}
+
+/* Sends a well-formed message with arbitrary content, which the table of verbs must admit or refuse. */
+static void send_verb(QfsControlFile *file, gboolean is_root, gboolean writes, FuzzInput *input) {
+  QfsRpcMessage request = {.verb = (guint32)fuzz_number(input, 1) % QFS_VERBS};
+  const ControlVerb *verb = &control_verbs[request.verb];
+  for (gsize i = 0, n = fuzz_number(input, 1) % (sizeof request.fields + 1); i < n; i++)
+    request.fields[i] = (guint8)fuzz_number(input, 1);
+  g_autofree char *key = fuzz_text(input, fuzz_number(input, 1));
+  g_autoptr(GBytes) data = request.data = fuzz_bytes(input, fuzz_number(input, 1));
+  request.key = verb->is_public ? NULL : key;
+  int error = EINPROGRESS;
+  guint reads = 0;
+  qfs_control_write(file, 0, qfs_rpc_message_encode(&request), NULL, on_sent, &error);
+  g_assert_cmpint(error, ==,
+                  !verb->is_public && !is_root ? EACCES
+                  : verb->changes && !writes   ? EROFS
+                                               : 0);
+  qfs_control_read(file, 0, 1000, NULL, on_read, &reads);
+  g_assert_cmpuint(reads, ==, 1);
+}
+
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   static const char *const paths[] = {"rpc",           "partition", "nodes/1/delay", "nodes/2/drop",
                                       "nodes/1/state", "gc",        "scrub"};
@@ -66,6 +91,9 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   QfsControlFile *file =
       qfs_control_open(control, path, (choice & 64) != 0 ? O_RDONLY : O_RDWR, &caller, &error);
   g_assert_true((file != NULL) == (error == 0));
+  while (file != NULL && qfs_control_call_of(file) != NULL && (choice & 32) != 0 &&
+         input.at < input.end)
+    send_verb(file, caller.uid == 0, (choice & 64) == 0, &input);
   if (file != NULL)
     use(file, &input);
   qfs_control_close(file);

@@ -1,4 +1,4 @@
-/* rpc.c - writes the requests of .quorumfs/rpc, and reports their failures. See rpc.h. */
+/* rpc.c - sends the requests of .quorumfs/rpc, and reports their failures. See rpc.h. */
 #include "fs/cli/common/rpc.h"
 
 #include "fs/cli/common/cli.h"
@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Enough for a conflict of every step of a transaction. */
-#define ANSWER_BYTES 2048
+/* Most replies fit in the first read. It is small, because the kernel pins every page of the buffer. */
+#define FIRST_READ 8192
 
 /* ---- Keys ---- */
 
@@ -55,55 +55,69 @@ gboolean cli_rpc_is_too_long(const char *key) {
 
 /* ---- Requests ---- */
 
-void cli_rpc_append_line(GString *out, const CliAction *action, CliAnchor anchor, const char *key,
-                         gboolean only_checks) {
-  g_string_append_printf(out, "in %u %" G_GUINT64_FORMAT " %s", anchor.depth, anchor.ino,
-                         only_checks ? "check " : "");
-  if (action->has_mode)
-    g_string_append_printf(out, "%smode %o ", action->is_mode_listed ? "listed-" : "",
-                           action->mode);
-  if (action->ttl_ms != 0)
-    g_string_append_printf(out, "ttl %" G_GUINT64_FORMAT "ms ", action->ttl_ms);
-  else if (action->deadline_ms != 0)
-    g_string_append_printf(out, "until %" G_GUINT64_FORMAT " ", action->deadline_ms);
-  const gboolean changes = action->verb != CLI_VERB_REQUIRE;
-  g_string_append(out, !changes ? "require" : action->verb == CLI_VERB_PUT ? "put" : "delete");
-  if (action->has_condition)
-    g_string_append_printf(out, "%s %" G_GUINT64_FORMAT, changes ? "-if" : "",
-                           action->if_timestamp);
-  if (changes && action->has_timestamp)
-    g_string_append_printf(out, " %" G_GUINT64_FORMAT, action->timestamp);
-  else if (changes)
-    g_string_append(out, " -");
-  if (action->verb == CLI_VERB_PUT) {
-    const mode_t mask = umask(0);
-    umask(mask);
-    g_string_append_printf(out, " %o", mask);
+/* Only a daemon whose protocol is text fails a system call on `rpc` with one of these. */
+static int failure(void) {
+  return errno == EINVAL || errno == ENOTTY ? EPROTO : errno;
+}
+
+int cli_rpc_open(const CliStore *store, gboolean writes, CliRpc *out) {
+  *out = (CliRpc){cli_open_control(store, "rpc", writes ? O_RDWR : O_RDONLY), writes, FALSE};
+  return out->fd >= 0 ? 0 : failure();
+}
+
+void cli_rpc_close(CliRpc *rpc) {
+  if (rpc->fd >= 0)
+    cli_fd_close(g_steal_fd(&rpc->fd));
+}
+
+/* Returns the number of bytes sent, or -1. */
+static gssize send_piece(const CliRpc *rpc, const guint8 *bytes, gsize len) {
+  if (rpc->writes)
+    return pwrite(rpc->fd, bytes, len, 0);
+  QfsRpcPiece piece = {.len = (guint32)MIN(len, sizeof piece.bytes)};
+  memcpy(piece.bytes, bytes, piece.len);
+  return ioctl(rpc->fd, QFS_IOCTL_RPC_SEND, &piece) == 0 ? (gssize)piece.len : -1;
+}
+
+static int receive(int fd, QfsRpcMessage **out) {
+  g_autofree guint8 *buffer = NULL;
+  gsize len = 0;
+  for (gsize size = FIRST_READ; len < size;) {
+    buffer = g_realloc(buffer, size);
+    const gssize got = TEMP_FAILURE_RETRY(pread(fd, buffer + len, size - len, (off_t)len));
+    if (got < 0)
+      return failure();
+    len += (gsize)got;
+    if (got == 0 || len < sizeof(QfsRpcMessageHead))
+      return EPROTO;
+    size = ((const QfsRpcMessageHead *)buffer)->length;
   }
-  g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)key, strlen(key), "/");
-  g_string_append_printf(out, " %s\n", escaped);
+  g_autoptr(GBytes) bytes = g_bytes_new_take(g_steal_pointer(&buffer), len);
+  *out = qfs_rpc_message_decode(bytes);
+  return *out != NULL ? (int)(*out)->error : EPROTO;
 }
 
-int cli_rpc_open(const CliStore *store, const char *path) {
-  const int fd = cli_open_control(store, "rpc", O_RDWR), error = errno;
-  if (fd < 0)
-    cli_rpc_failed(path, error,
-                   error == EBUSY
-                       ? "too many put or delete requests are in progress; try again later"
-                       : cli_explain_refused_open(store, error));
-  return fd;
-}
-
-char *cli_rpc_execute(int fd) {
-  char answer[ANSWER_BYTES];
-  const ssize_t got = TEMP_FAILURE_RETRY(pread(fd, answer, sizeof answer, 0));
-  return got >= 0 ? g_strchomp(g_strndup(answer, (gsize)got)) : NULL;
+int cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, QfsRpcMessage **out_reply) {
+  g_autoptr(GBytes) encoded = qfs_rpc_message_encode(request);
+  gsize len;
+  const guint8 *bytes = g_bytes_get_data(encoded, &len);
+  rpc->was_sent = FALSE;
+  for (gsize at = 0; at < len;) {
+    const gssize sent = TEMP_FAILURE_RETRY(send_piece(rpc, bytes + at, len - at));
+    if (sent <= 0)
+      return sent < 0 ? failure() : EPROTO;
+    at += (gsize)sent;
+  }
+  rpc->was_sent = TRUE;
+  return receive(rpc->fd, out_reply);
 }
 
 /* ---- Errors ---- */
 
 int cli_rpc_failed(const char *path, int error, const char *explanation) {
-  if (explanation == NULL || *explanation == '\0')
+  if (error == EPROTO)
+    cli_fail(CLI_CODE_UNSUPPORTED, "%s: " CLI_OTHER_PROTOCOL, path);
+  else if (explanation == NULL || *explanation == '\0')
     cli_fail(cli_code(error), "%s: %s", path, g_strerror(error));
   else
     cli_fail(cli_code(error), "%s: %s (%s)", path, g_strerror(error), explanation);
@@ -113,26 +127,4 @@ int cli_rpc_failed(const char *path, int error, const char *explanation) {
 int cli_rpc_failed_in_store(const CliStore *store, const char *path, int error) {
   return cli_rpc_failed(path, error,
                         error == ETIMEDOUT ? "the key was not changed" : cli_explain(store, error));
-}
-
-int cli_rpc_commit_failed(const char *path, int error, const char *explanation) {
-  const gboolean has_ended = error == ENOTCONN || error == ECONNABORTED;
-  cli_rpc_failed(path, error,
-                 has_ended ? "the daemon has ended; the outcome is unknown" : explanation);
-  return has_ended || error == ETIMEDOUT ? CLI_UNKNOWN : CLI_FAILED;
-}
-
-int cli_rpc_refused(const CliStore *store, const char *path, int error) {
-  if (error != EPERM)
-    return cli_rpc_failed_in_store(store, path, error);
-  return cli_rpc_failed(
-      path, error,
-      "only root and the user who mounted the store may use timestamps this close to the maximum");
-}
-
-int cli_rpc_misunderstood(const char *path) {
-  cli_error(
-      "%s: unexpected reply from the daemon, which may be running a different version of quorumfs",
-      path);
-  return CLI_UNKNOWN;
 }

@@ -1,29 +1,34 @@
-/* rpc.h - what the clients of .quorumfs/rpc share. fs/control/control.h describes the protocol.
+/* rpc.h - the client of .quorumfs/rpc, whose protocol is in fs/util/rpc_message.h.
  *
  * Errors: a function that returns an exit status has printed its error.
+ *
+ * Threading: one thread at a time may use a handle. Calls block until the daemon replies.
  */
 #pragma once
 
 #include "fs/cli/common/path.h"
+#include "fs/util/rpc_message.h"
 
-typedef enum { CLI_VERB_REQUIRE, CLI_VERB_PUT, CLI_VERB_DELETE } CliVerb;
+/* ---- Requests ---- */
 
-/* What is to happen to one key. */
 typedef struct {
-  CliVerb verb;
-  gboolean has_condition, has_timestamp, has_mode;
-  guint64 if_timestamp; /* The timestamp that the key must have, or 0 if it must be absent. */
-  guint64 timestamp;    /* Of the change, in place of the store's clock. */
-  guint mode;
-  gboolean is_mode_listed;     /* The mode stands for a whole ACL, as in the lines of `get`. */
-  guint64 ttl_ms, deadline_ms; /* Both are 0 if the key is not to expire. */
-} CliAction;
+  CliFd fd;
+  gboolean writes;   /* The handle can carry the verbs that change something. */
+  gboolean was_sent; /* The last request has arrived whole, and may have been executed. */
+} CliRpc;
 
-/* The directory after the first `depth` names of a key, which binds a request to what was resolved. */
-typedef struct {
-  guint depth;
-  guint64 ino;
-} CliAnchor;
+/* Opens a handle. Returns 0 or an errno value; cli_rpc_close accepts *out in either case. */
+int cli_rpc_open(const CliStore *store, gboolean writes, CliRpc *out);
+void cli_rpc_close(CliRpc *rpc);
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliRpc, cli_rpc_close)
+/* Executes a request. Returns 0 or an errno value, which is EPROTO if the daemon speaks another protocol.
+ * *out_reply is set if the daemon has replied, also with an error, and the caller frees it. */
+int cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, QfsRpcMessage **out_reply);
+/* What every command says about EPROTO. */
+#define CLI_OTHER_PROTOCOL                                                                         \
+  "the daemon runs a different version of quorumfs; unmount the store and mount it again"
+
+/* ---- Keys ---- */
 
 /* Returns the last directory that exists on the way to found->key. */
 CliAnchor cli_rpc_anchor(const CliPath *found);
@@ -38,23 +43,10 @@ int cli_rpc_make_parents(CliPath *found);
 /* Returns TRUE if `key` or one of its names is too long. */
 gboolean cli_rpc_is_too_long(const char *key);
 
-/* Appends the line of a request for `key`, which is relative to the mount point. */
-void cli_rpc_append_line(GString *out, const CliAction *action, CliAnchor anchor, const char *key,
-                         gboolean only_checks);
-/* Opens a request. On failure, prints an error about `path` and returns -1. */
-int cli_rpc_open(const CliStore *store, const char *path);
-/* Executes the request, and returns its newly allocated answer without the newline. Returns NULL and sets
- * errno on failure. */
-char *cli_rpc_execute(int fd);
+/* ---- Errors ---- */
 
 /* These functions print an error about `path`, and return the exit status. `explanation` may be NULL. */
 int cli_rpc_failed(const char *path, int error, const char *explanation);
 /* For an error that has left the key alone. A timeout concerns an earlier step, such as the creation of
  * a parent directory. */
 int cli_rpc_failed_in_store(const CliStore *store, const char *path, int error);
-/* For an error of a write to the request. */
-int cli_rpc_refused(const CliStore *store, const char *path, int error);
-/* For an error of cli_rpc_execute, or one that an answer states. */
-int cli_rpc_commit_failed(const char *path, int error, const char *explanation);
-/* For an answer that makes no sense. */
-int cli_rpc_misunderstood(const char *path);

@@ -11,8 +11,8 @@
 
 /* ---- Sending records to the target ---- */
 
-static QfsCopyMessage *send_record(CopyWorker *worker, const CopyEntry *entry,
-                                   QfsCopyMessage request, QfsRecord *version, GError **error) {
+static QfsRpcMessage *send_record(CopyWorker *worker, const CopyEntry *entry, QfsRpcMessage request,
+                                  QfsRecord *version, GError **error) {
   g_autofree char *path = copy_entry_path(entry);
   g_autoptr(GPtrArray) records = g_ptr_array_new();
   g_ptr_array_add(records, version);
@@ -37,8 +37,8 @@ static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GErro
     version->timestamp = MAX(version->timestamp, dir->target->timestamp + 1);
     version->digest = dir->target->digest;
     if (!worker->copy->config->is_dry_run) {
-      g_autoptr(QfsCopyMessage) answer =
-          send_record(worker, dir, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, error);
+      g_autoptr(QfsRpcMessage) answer =
+          send_record(worker, dir, (QfsRpcMessage){.verb = QFS_VERB_IMPORT}, version, error);
       if (answer == NULL)
         return FALSE;
     }
@@ -58,7 +58,7 @@ static void simulate_transfer(CopyEntry *entry, const QfsRecord *version, QfsCop
     *out_count = qfs_record_exists(version) ? QFS_COPY_COPIED : QFS_COPY_TOMBSTONES;
 }
 
-static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage request,
+static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsRpcMessage request,
                        QfsRecord *version, QfsCopyCount *out_count, GError **error) {
   if (qfs_record_exists(version) && !revive_parents(worker, entry, error))
     return FALSE;
@@ -66,12 +66,12 @@ static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage requ
     simulate_transfer(entry, version, out_count);
     return TRUE;
   }
-  g_autoptr(QfsCopyMessage) answer = send_record(worker, entry, request, version, error);
+  g_autoptr(QfsRpcMessage) answer = send_record(worker, entry, request, version, error);
   if (answer == NULL)
     return FALSE;
   copy_entry_set_target(entry, answer->records->pdata[0]);
   if (out_count != NULL)
-    *out_count = answer->flag                 ? copy_entry_skip_reason(entry, version)
+    *out_count = answer->import.is_superseded ? copy_entry_skip_reason(entry, version)
                  : qfs_record_exists(version) ? QFS_COPY_COPIED
                                               : QFS_COPY_TOMBSTONES;
   return TRUE;
@@ -82,8 +82,7 @@ gboolean copy_import(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
   /* Version 0.8 noted the deleting process in this field, which means nothing to another store. */
   if (!qfs_record_exists(version))
     version->attr.btime_ns = 0;
-  return change(worker, entry, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, out_count,
-                error);
+  return change(worker, entry, (QfsRpcMessage){.verb = QFS_VERB_IMPORT}, version, out_count, error);
 }
 
 gboolean copy_delete_older(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
@@ -99,14 +98,14 @@ gboolean copy_link(CopyWorker *worker, CopyEntry *entry, const CopyEntry *first,
   if (version == NULL)
     return TRUE;
   version->number = first->target->number;
-  return change(worker, entry, (QfsCopyMessage){.verb = QFS_COPY_LINK, .key2 = first->key}, version,
+  return change(worker, entry, (QfsRpcMessage){.verb = QFS_VERB_LINK, .key2 = first->key}, version,
                 out_count, error);
 }
 
 gboolean copy_follow_target(CopyWorker *worker, CopyEntry *entry, GError **error) {
   g_autoptr(QfsRecord) file = NULL;
   if (qfs_record_is_link(entry->target) &&
-      !copy_channel_get(worker->target, QFS_COPY_LOOK, entry->key, &file, error))
+      !copy_channel_get(worker->target, QFS_VERB_LOOK, entry->key, &file, error))
     return FALSE;
   if (file != NULL)
     copy_entry_set_target(entry, file);
@@ -127,22 +126,21 @@ static gboolean seek(const Stream *stream, guint64 from, gboolean hole, guint64 
   *out = hole ? stream->value->attr.size : from;
   if (stream->value->attr.holes == 0 || from >= stream->value->attr.size)
     return TRUE;
-  g_autoptr(QfsCopyMessage) answer = copy_channel_call(
-      stream->worker->source, (QfsCopyMessage){.verb = QFS_COPY_SEEK, .offset = from, .flag = hole},
-      error);
+  g_autoptr(QfsRpcMessage) answer = copy_channel_call(
+      stream->worker->source, (QfsRpcMessage){.verb = QFS_VERB_SEEK, .seek = {from, hole}}, error);
   if (answer != NULL)
-    *out = answer->offset;
+    *out = answer->seek.offset;
   return answer != NULL;
 }
 
 static gboolean stage(Stream *stream, guint64 offset, GBytes *data, GError **error) {
   CopyWorker *worker = stream->worker;
-  const QfsCopyMessage request = {.verb = QFS_COPY_STAGE,
-                                  .key = stream->key,
-                                  .offset = offset,
-                                  .data = data,
-                                  .flag = !stream->has_pieces};
-  g_autoptr(QfsCopyMessage) staged = copy_channel_call(worker->target, request, error);
+  const QfsRpcMessage request = {.verb = QFS_VERB_STAGE,
+                                 .key = stream->key,
+                                 .stage.offset = offset,
+                                 .data = data,
+                                 .stage.is_first = !stream->has_pieces};
+  g_autoptr(QfsRpcMessage) staged = copy_channel_call(worker->target, request, error);
   if (staged == NULL)
     return FALSE;
   stream->has_pieces = TRUE;
@@ -158,12 +156,11 @@ static gsize trailing_zeros(const guint8 *bytes, gsize len) {
 }
 
 /* Reads a byte range of a file from the source and sends it to the target, where it stays
- * invisible until the file's record is imported. QFS_COPY_SEEK can miss a hole at the end of a
+ * invisible until the file's record is imported. QFS_VERB_SEEK can miss a hole at the end of a
  * chunk, so in a sparse file the trailing zeros of a chunk are treated as a hole. */
 static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **error) {
-  g_autoptr(QfsCopyMessage) read = copy_channel_call(
-      stream->worker->source,
-      (QfsCopyMessage){.verb = QFS_COPY_READ, .offset = offset, .length = len}, error);
+  g_autoptr(QfsRpcMessage) read = copy_channel_call(
+      stream->worker->source, (QfsRpcMessage){.verb = QFS_VERB_READ, .read = {offset, len}}, error);
   if (read == NULL)
     return FALSE;
   const guint8 *bytes = g_bytes_get_data(read->data, NULL);
@@ -213,7 +210,7 @@ static gboolean import_value(CopyWorker *worker, CopyEntry *entry, QfsRecord *ve
     version->tail = qfs_bytes_none();
   }
   copy_count(worker->copy, QFS_COPY_BYTES, g_bytes_get_size(version->tail));
-  const QfsCopyMessage request = {.verb = QFS_COPY_IMPORT, .flag = stream.has_pieces};
+  const QfsRpcMessage request = {.verb = QFS_VERB_IMPORT, .import.is_staged = stream.has_pieces};
   if (change(worker, entry, request, version, out_count, error))
     return TRUE;
   if ((*error)->code != EEXIST)

@@ -1,4 +1,4 @@
-/* version_author.c - looks a path up through .quorumfs/copy. See version_author.h. */
+/* version_author.c - looks a path up through .quorumfs/rpc. See version_author.h. */
 #include "fs/cli/history/version_author.h"
 #include "cluster/request.h"
 #include "fs/cli/copy/channel.h"
@@ -6,9 +6,9 @@
 #include "storage/record/author.h"
 
 static QfsRecord *fetch_record(CopyChannel *channel, guint64 snapshot, char *key) {
-  const QfsCopyMessage request = {.verb = QFS_COPY_LOOK, .key = key, .offset = snapshot};
+  const QfsRpcMessage request = {.verb = QFS_VERB_LOOK, .key = key, .find.snapshot = snapshot};
   g_autoptr(GError) error = NULL;
-  g_autoptr(QfsCopyMessage) answer = copy_channel_call(channel, request, &error);
+  g_autoptr(QfsRpcMessage) answer = copy_channel_call(channel, request, &error);
   g_free(key);
   return answer != NULL ? qfs_record_ref(answer->records->pdata[0]) : NULL;
 }

@@ -1,123 +1,151 @@
-/* batch.c - the client's side of the transactions of .quorumfs/rpc. See batch.h. */
+/* batch.c - the client's side of the verbs CHANGE and UPLOAD. See batch.h. */
 #include "fs/cli/txn/batch.h"
-#include "storage/os/plain_file.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-/* Takes the words "ERRNO MESSAGE" of an answer. */
-static int note_refusal(char **words, const CliStep *step, CliRefusal *out) {
-  g_autofree char *explanation = g_strjoinv(" ", words + 1);
-  out->error = atoi(words[0]);
-  out->step = step;
-  g_strlcpy(out->explanation, explanation, sizeof out->explanation);
-  return out->error == ETIMEDOUT ? CLI_UNKNOWN : CLI_FAILED;
+static void append_step(GByteArray *out, const CliStep *step, gconstpointer value, gsize len) {
+  const QfsStepHead head = {step->action, step->anchor, (guint32)strlen(step->key), (guint32)len};
+  g_byte_array_append(out, (const guint8 *)&head, sizeof head);
+  g_byte_array_append(out, (const guint8 *)step->key, head.path_len);
+  g_byte_array_append(out, value, head.value_len);
 }
 
-static int read_answer(const char *path, const char *answer, CliStep *steps, guint n,
-                       CliRefusal *out_refusal) {
-  g_auto(GStrv) words = g_strsplit(answer, " ", -1);
-  const guint count = g_strv_length(words);
-  if (count == n + 1 && strcmp(words[0], "applied") == 0) {
-    for (guint i = 0; i < n; i++)
-      steps[i].timestamp = strtoull(words[i + 1], NULL, 10);
-    return CLI_OK;
-  }
-  if (count == 2 && strcmp(words[0], "superseded") == 0)
-    return CLI_CONFLICT;
-  if (count >= 2 && strcmp(words[0], "error") == 0)
-    return note_refusal(words + 1, NULL, out_refusal);
-  for (guint i = 1; i < count; i++) {
-    char *rest;
-    const gulong position = strtoul(words[i], &rest, 10);
-    if (position < 1 || position > n)
-      break;
-    CliStep *step = &steps[position - 1];
-    if (count >= 3 && strcmp(words[0], "failed") == 0)
-      return note_refusal(words + 2, step, out_refusal);
-    if (strcmp(words[0], "conflict") != 0 || *rest != ':')
-      break;
-    step->conflicts = TRUE;
-    step->timestamp = strtoull(rest + 1, NULL, 10);
-    if (i + 1 == count)
-      return CLI_CONFLICT;
-  }
-  return cli_rpc_misunderstood(path);
+/* Sends `request` with the encoded `steps`, which it frees. */
+static int call(CliRpc *rpc, QfsRpcMessage request, GByteArray *steps, QfsRpcMessage **out_reply) {
+  g_autoptr(GBytes) data = request.data = g_byte_array_free_to_bytes(steps);
+  return cli_rpc_call(rpc, &request, out_reply);
 }
 
-/* Sends `head` and `body`, and sets *out_answer unless it returns a failure. */
-static int call(const CliStore *store, const char *path, const GString *head, GBytes *body,
-                char **out_answer) {
-  g_auto(CliFd) fd = cli_rpc_open(store, path);
-  if (fd < 0)
-    return CLI_FAILED;
-  if (!qfs_write_all(fd, head->str, head->len) ||
-      (body != NULL && !qfs_write_all(fd, g_bytes_get_data(body, NULL), g_bytes_get_size(body))))
-    return errno == EINVAL
-               ? cli_rpc_failed(
-                     path, EINVAL,
-                     "the daemon may run an older version of quorumfs; mount the store again")
-               : cli_rpc_refused(store, path, errno);
-  *out_answer = cli_rpc_execute(fd);
-  const int error = errno;
-  return *out_answer != NULL ? CLI_OK
-                             : cli_rpc_commit_failed(path, error, cli_explain(store, error));
+/* Returns the piece of a put's value at `offset`. Only the last is short. Prints an error on failure. */
+static GBytes *read_piece(const CliStep *step, guint64 offset) {
+  if (step->value != NULL)
+    return g_bytes_new_from_bytes(step->value, offset,
+                                  MIN(QFS_UPLOAD_PIECE, g_bytes_get_size(step->value) - offset));
+  g_autofree char *buffer = g_malloc(QFS_UPLOAD_PIECE);
+  struct stat st;
+  const guint64 size = fstat(STDIN_FILENO, &st) == 0 ? (guint64)st.st_size : 0;
+  gsize len = 0;
+  for (gssize got = 1; got > 0 && len < QFS_UPLOAD_PIECE; len += (gsize)got) {
+    cli_progress_set(offset + len, size);
+    got = TEMP_FAILURE_RETRY(read(STDIN_FILENO, buffer + len, QFS_UPLOAD_PIECE - len));
+    if (got < 0) {
+      cli_fail(cli_code(errno), "cannot read standard input: %s", g_strerror(errno));
+      return NULL;
+    }
+  }
+  return g_bytes_new_take(g_steal_pointer(&buffer), len);
+}
+
+/* Appends a single put to `out`. A large value is uploaded first, which it notes in `request`. Returns 0,
+ * an errno value, or -1 after printing an error. */
+static int append_put(CliRpc *rpc, QfsRpcMessage *request, const CliStep *step, GByteArray *out,
+                      QfsRpcMessage **out_reply) {
+  gsize len = QFS_UPLOAD_PIECE;
+  for (guint64 offset = 0; len == QFS_UPLOAD_PIECE; offset += len) {
+    g_autoptr(GBytes) piece = read_piece(step, offset);
+    if (piece == NULL)
+      return -1;
+    gconstpointer bytes = g_bytes_get_data(piece, &len);
+    if (len == 0 || (offset == 0 && len < QFS_UPLOAD_PIECE)) {
+      append_step(out, step, bytes, len);
+      return 0;
+    }
+    GByteArray *encoded = g_byte_array_new();
+    append_step(encoded, step, bytes, len);
+    const int error = call(rpc, (QfsRpcMessage){.verb = QFS_VERB_UPLOAD, .change = request->change},
+                           encoded, out_reply);
+    if (error != 0)
+      return error;
+    g_clear_pointer(out_reply, qfs_rpc_message_free);
+    request->change.is_uploaded = TRUE;
+  }
+  append_step(out, step, NULL, 0);
+  return 0;
+}
+
+static gboolean has_daemon_ended(int error) {
+  return error == ENOTCONN || error == ECONNABORTED;
+}
+
+static int commit_failed(const char *path, int error, const char *explanation) {
+  cli_rpc_failed(path, error,
+                 has_daemon_ended(error) ? "the daemon has ended; the outcome is unknown"
+                                         : explanation);
+  return has_daemon_ended(error) || error == ETIMEDOUT ? CLI_UNKNOWN : CLI_FAILED;
+}
+
+static int take_reply(const char *path, const QfsRpcMessage *reply, CliStep *steps, guint n,
+                      CliRefusal *out_refusal) {
+  if (reply->error != 0) {
+    out_refusal->error = (int)reply->error;
+    out_refusal->step = reply->step >= 1 && reply->step <= n ? &steps[reply->step - 1] : NULL;
+    g_strlcpy(out_refusal->explanation, reply->sentence, sizeof out_refusal->explanation);
+    return reply->error == ETIMEDOUT ? CLI_UNKNOWN : CLI_FAILED;
+  }
+  gsize len;
+  const QfsStepResult *results = g_bytes_get_data(reply->data, &len);
+  if (len != n * sizeof *results) {
+    cli_rpc_failed(path, EPROTO, NULL);
+    return CLI_UNKNOWN;
+  }
+  int status = CLI_OK;
+  for (guint i = 0; i < n; i++) {
+    steps[i].timestamp = results[i].timestamp;
+    steps[i].outcome = (QfsStepOutcome)results[i].outcome;
+    if (steps[i].outcome != QFS_STEP_APPLIED)
+      status = CLI_CONFLICT;
+  }
+  return status;
 }
 
 int cli_batch_send(const CliStore *store, const char *path, CliStep *steps, guint n,
-                   gboolean is_dry_run, CliRefusal *out_refusal) {
-  g_autoptr(GString) request = g_string_new(NULL);
-  for (guint i = 0; i < n; i++) {
-    gsize len = 0;
-    const char *value = steps[i].value != NULL ? g_bytes_get_data(steps[i].value, &len) : NULL;
-    g_string_append_printf(request, "%" G_GSIZE_FORMAT " ", len);
-    cli_rpc_append_line(request, &steps[i].action, steps[i].anchor, steps[i].key, FALSE);
-    g_string_append_len(request, value, (gssize)len);
-    steps[i].conflicts = FALSE;
-  }
-  g_autofree char *header = g_strdup_printf("%stxn %" G_GSIZE_FORMAT "\n",
-                                            is_dry_run ? "check " : "", request->len),
-                  *answer = NULL;
+                   CliBatchFlags flags, CliRefusal *out_refusal) {
   *out_refusal = (CliRefusal){0};
-  const int status = call(store, path, g_string_prepend(request, header), NULL, &answer);
-  return status == CLI_OK ? read_answer(path, answer, steps, n, out_refusal) : status;
-}
-
-int cli_batch_send_alone(const CliStore *store, const char *path, CliStep *step,
-                         CliRefusal *out_refusal) {
-  g_autoptr(GString) line = g_string_new(NULL);
-  g_autofree char *answer = NULL;
-  cli_rpc_append_line(line, &step->action, step->anchor, step->key, FALSE);
-  *out_refusal = (CliRefusal){.step = step};
-  int status = call(store, path, line, step->value, &answer);
-  if (status == CLI_OK)
-    status = read_answer(path, answer, step, 1, out_refusal);
-  out_refusal->step = step;
-  step->conflicts = status == CLI_CONFLICT;
-  return status;
+  g_auto(CliRpc) rpc = {.fd = -1};
+  int error = cli_rpc_open(store, TRUE, &rpc);
+  if (error != 0)
+    return cli_rpc_failed(path, error,
+                          error == EBUSY
+                              ? "too many put or delete requests are in progress; try again later"
+                              : cli_explain_refused_open(store, error));
+  QfsRpcMessage request = {.verb = QFS_VERB_CHANGE,
+                           .change = {.umask = umask(0),
+                                      .is_single = (flags & CLI_BATCH_SINGLE) != 0,
+                                      .is_dry_run = (flags & CLI_BATCH_DRY_RUN) != 0}};
+  umask(request.change.umask);
+  g_autoptr(GByteArray) encoded = g_byte_array_new();
+  g_autoptr(QfsRpcMessage) reply = NULL;
+  for (const CliStep *step = steps; step < steps + n; step++) {
+    gsize len = 0;
+    gconstpointer value = step->value != NULL ? g_bytes_get_data(step->value, &len) : NULL;
+    if (request.change.is_single && step->action.verb == CLI_VERB_PUT)
+      error = append_put(&rpc, &request, step, encoded, &reply);
+    else
+      append_step(encoded, step, value, len);
+  }
+  if (error < 0)
+    return CLI_FAILED;
+  if (error == EPERM && reply != NULL)
+    return cli_rpc_failed(path, error, reply->sentence);
+  if (error != 0)
+    return cli_rpc_failed_in_store(store, path, error);
+  error = call(&rpc, request, g_steal_pointer(&encoded), &reply);
+  if (reply != NULL)
+    return take_reply(path, reply, steps, n, out_refusal);
+  return rpc.was_sent ? commit_failed(path, error, cli_explain(store, error))
+                      : cli_rpc_failed_in_store(store, path, error);
 }
 
 int cli_batch_report(const CliStore *store, const char *path, const CliRefusal *refusal) {
   g_autofree char *of_step =
       refusal->step != NULL ? g_build_filename(store->path, refusal->step->key, NULL) : NULL;
   const char *named = of_step != NULL ? of_step : path;
-  switch (refusal->error) {
-  case EINVAL:
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", named);
-    return CLI_FAILED;
-  case EMLINK:
-    return cli_rpc_failed(named, EMLINK,
-                          "a file that has or had hard links can neither be in a transaction nor "
-                          "expire; delete it first");
-  case ESTALE:
+  if (refusal->error == ESTALE)
     return cli_rpc_failed(named, ENOENT, "its directory was replaced meanwhile");
-  case EFBIG:
-    return cli_rpc_failed(named, EFBIG,
-                          "the transaction exceeds a limit; see 'quorumfs txn --help'");
-  case EBUSY:
-    return cli_rpc_failed(named, EBUSY, "other hosts kept changing the keys; nothing was changed");
-  default:
-    return cli_rpc_commit_failed(named, refusal->error, refusal->explanation);
-  }
+  if (refusal->error != EINVAL)
+    return commit_failed(named, refusal->error, refusal->explanation);
+  cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", named);
+  return CLI_FAILED;
 }

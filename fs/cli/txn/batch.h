@@ -1,4 +1,4 @@
-/* batch.h - sends one transaction, or one put, to the daemon and reads its answer. */
+/* batch.h - sends the steps of `put`, `delete`, `txn` and `import` to the daemon as one CHANGE. */
 #pragma once
 
 #include "fs/cli/txn/entry.h"
@@ -7,10 +7,10 @@ typedef struct {
   const char *key; /* Relative to the mount point. */
   CliAnchor anchor;
   CliAction action;
-  GBytes *value; /* For a put. */
+  GBytes *value; /* For a put. A single put without it takes standard input. */
   /* Outputs: the key's timestamp after success or after a conflict of this step. */
   guint64 timestamp;
-  gboolean conflicts;
+  QfsStepOutcome outcome;
 } CliStep;
 
 /* An error that the daemon has answered with. */
@@ -20,12 +20,14 @@ typedef struct {
   char explanation[512];
 } CliRefusal;
 
-/* Returns the exit status. If out_refusal->error is set or the status is CLI_CONFLICT, nothing has been
- * printed. Any other failure has been reported as one of `path`. */
+typedef enum {
+  CLI_BATCH_DRY_RUN = 1 << 0,
+  CLI_BATCH_SINGLE = 1 << 1, /* The one step is no transaction, and takes any value and any file. */
+} CliBatchFlags;
+
+/* Returns the exit status, which is CLI_CONFLICT if a step conflicts or is superseded. In that case, or if
+ * out_refusal->error is set, nothing has been printed. Any other failure has been reported as one of `path`. */
 int cli_batch_send(const CliStore *store, const char *path, CliStep *steps, guint n,
-                   gboolean is_dry_run, CliRefusal *out_refusal);
-/* Likewise for a put on its own, which takes any value and any file. A superseded put conflicts. */
-int cli_batch_send_alone(const CliStore *store, const char *path, CliStep *step,
-                         CliRefusal *out_refusal);
+                   CliBatchFlags flags, CliRefusal *out_refusal);
 /* Prints a refusal, and returns the exit status. It concerns `path` unless it names a step. */
 int cli_batch_report(const CliStore *store, const char *path, const CliRefusal *refusal);

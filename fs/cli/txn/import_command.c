@@ -48,14 +48,13 @@ typedef struct {
 static int put_alone(Import *import, CliStep *step) {
   CliRefusal refusal;
   g_autofree char *path = g_build_filename(import->top->store->path, step->key, NULL);
-  const int status = cli_batch_send_alone(import->top->store, path, step, &refusal);
+  const int status = cli_batch_send(import->top->store, path, step, 1, CLI_BATCH_SINGLE, &refusal);
   import->has_changed |= status == CLI_OK || status == CLI_UNKNOWN;
-  /* ERANGE says that the key was deleted with its directory after the given timestamp. */
-  if (status == CLI_CONFLICT || refusal.error == ERANGE) {
+  if (status == CLI_CONFLICT) {
     import->superseded++;
     return CLI_OK;
   }
-  return refusal.error != 0 ? cli_batch_report(import->top->store, import->path, &refusal) : status;
+  return refusal.error != 0 ? cli_batch_report(import->top->store, path, &refusal) : status;
 }
 
 static void drop_step(Import *import, guint i) {
@@ -69,13 +68,13 @@ static int flush(Import *import) {
   int status = CLI_OK;
   while (status == CLI_OK && import->n_steps > 0) {
     CliRefusal refusal;
-    status = cli_batch_send(import->top->store, import->path, import->steps, import->n_steps, FALSE,
+    status = cli_batch_send(import->top->store, import->path, import->steps, import->n_steps, 0,
                             &refusal);
     import->has_changed |= status == CLI_OK || status == CLI_UNKNOWN;
     if (status == CLI_OK)
       break;
     const int error = refusal.error;
-    if (refusal.step != NULL && (error == EMLINK || error == ENOTEMPTY || error == ERANGE)) {
+    if (refusal.step != NULL && error == EMLINK) {
       const guint i = (guint)(refusal.step - import->steps);
       status = put_alone(import, &import->steps[i]);
       drop_step(import, i);
@@ -83,7 +82,7 @@ static int flush(Import *import) {
       status = cli_batch_report(import->top->store, import->path, &refusal);
     }
     for (guint i = import->n_steps; status == CLI_CONFLICT && i-- > 0;)
-      if (import->steps[i].conflicts) {
+      if (import->steps[i].outcome != QFS_STEP_APPLIED) {
         import->superseded++;
         drop_step(import, i);
       }
@@ -95,16 +94,19 @@ static int flush(Import *import) {
   return status;
 }
 
+static gboolean are_siblings(const char *a, const char *b) {
+  g_autofree char *above_a = g_path_get_dirname(a), *above_b = g_path_get_dirname(b);
+  return strcmp(above_a, above_b) == 0;
+}
+
 static int store(Import *import, const CliEntry *entry) {
   g_autofree char *key = g_build_filename(import->top->key, entry->key, NULL);
-  CliStep step = {key, cli_tree_anchor(import->tree, entry), entry->action, entry->value, 0, FALSE};
+  CliStep step = {key, cli_tree_anchor(import->tree, entry), entry->action, entry->value, 0, 0};
   const gsize len = entry->value != NULL ? g_bytes_get_size(entry->value) : 0;
-  if (step.anchor.ino == 0) /* A deletion in a missing directory. */
-    return CLI_OK;
   if (len > QFS_INLINE_MAX)
     return put_alone(import, &step);
   const gboolean is_elsewhere =
-      import->n_steps == 0 || import->steps[import->n_steps - 1].anchor.ino != step.anchor.ino;
+      import->n_steps == 0 || !are_siblings(import->steps[import->n_steps - 1].key, key);
   const gboolean is_full = import->n_steps == QFS_BATCH_KEYS_MAX ||
                            import->bytes + len > QFS_BATCH_BYTES_MAX ||
                            (is_elsewhere && import->n_directories == QFS_BATCH_DIRECTORIES_MAX);

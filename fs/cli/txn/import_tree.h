@@ -24,7 +24,7 @@ int cli_tree_check(CliTree *tree);
 /* Creates the missing directories. Each gets its mode at once, but the owner may still fill it. The
  * existing ones get theirs only with `sets_old_modes`. Sets *out_has_changed if it may have changed something. */
 int cli_tree_create(CliTree *tree, gboolean sets_old_modes, gboolean *out_has_changed);
-/* Returns the directory of an entry's key, whose inode number is 0 if it does not exist. */
+/* Returns the last directory that exists on the way to an entry's key. */
 CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry);
 /* Creates the symbolic link of an entry, or replaces another link atomically. */
 int cli_tree_link(const CliTree *tree, const CliEntry *entry, gboolean *out_has_changed);

@@ -127,7 +127,7 @@ check("the user reads the public status", b"since the mount" in (texts["public-s
 check("no control file shows a private name", [path for path, text in texts.items() if b"secret" in (text or b"")], [])
 check(
     "no file that acts with the opener's rights can be read",
-    [path for path in ("events", "public-events", "rpc", "public-rpc", "copy") if texts[path] is not None],
+    [path for path in ("events", "public-events", "rpc", "public-rpc") if texts[path] is not None],
     [],
 )
 check("no control file accepts a request", [path for path in control_files if attempt(path, PUT) is not None], [])

@@ -10,6 +10,8 @@ import subprocess
 import sys
 import time
 
+import rpc
+
 EXPIRES = "user.quorumfs.expires"
 
 
@@ -99,13 +101,11 @@ def changes():
     top = os.path.dirname(os.getcwd())
     for value in ["new", "large" * 300000]:
         write("raw")
-        rpc = os.open(f"{top}/.quorumfs/rpc", os.O_RDWR)
-        request = f"put-if 0 - 022 changes/raw\n{value}".encode()
-        while request:
-            request = request[os.write(rpc, request) :]
+        fd = rpc.open_rpc(top)
+        rpc.send_change(fd, "changes/raw", value.encode(), condition=0)
         make_due("raw")
-        assert os.pread(rpc, 100, 0).startswith(b"applied")
-        os.close(rpc)
+        assert rpc.outcome(fd) == "applied"
+        os.close(fd)
         assert read("raw") == value
 
 

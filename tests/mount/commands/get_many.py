@@ -11,6 +11,8 @@ import subprocess
 import sys
 import threading
 
+import rpc
+
 PROGRAM, MOUNT = sys.argv[1:3]
 NOBODY = 65534
 MIB = 1 << 20
@@ -174,13 +176,10 @@ def part_paths():
     with open("/dev/full", "wb") as full:
         result = subprocess.run([PROGRAM, "get", "--json", "-r", "p"], stdout=full, stderr=subprocess.DEVNULL)
     check(result.returncode, 2, "output that cannot be written is an error")
-    for request in (b"", b"short", bytes(16) + b"/unterminated"):
-        with open(MOUNT + "/.quorumfs/scan", "r+b", buffering=0) as scan:
-            scan.write(request)
-            try:
-                got = os.pread(scan.fileno(), 100, 0)
-            except OSError as error:
-                got = error.errno
+    for request in (b"", b"short", b"/\0unterminated"):
+        with open(rpc.open_rpc(MOUNT), "rb") as scan:
+            rpc.send(scan.fileno(), rpc.SCAN, data=request)
+            got = rpc.receive(scan.fileno())[0]
         check(got, errno.EINVAL, f"a malformed request of {len(request)} bytes is refused")
 
 
@@ -324,18 +323,15 @@ def part_users():
 
     # The user's scans are open at once, and the last one asks for a snapshot.
     script = f"""
-import os, struct
-scans = []
-try:
-    while len(scans) < 500:
-        scans.append(os.open("{MOUNT}/.quorumfs/public-scan", os.O_RDWR))
-        os.write(scans[-1], struct.pack("QQ", 1, 0) + b"/\\0k\\0")
-except OSError as error:
-    print(error.errno)
-try:
-    os.pread(scans[0], 100, 0)
-except OSError as error:
-    print(error.errno)
+{open(rpc.__file__).read()}
+error = 0
+while error == 0:
+    scan = open_rpc("{MOUNT}")
+    send(scan, SCAN, data=b"/\\0k\\0")
+    error = receive(scan)[0]
+print(error)
+send(scan, SCAN, struct.pack("Q", 1), b"/\\0k\\0")
+print(receive(scan)[0])
 """
     output = subprocess.run(["/usr/bin/python3", "-c", script], capture_output=True, **nobody).stdout.split()
     check([int(word) for word in output], [errno.ENOMEM, errno.EACCES], "the daemon limits scans and guards snapshots")

@@ -77,18 +77,16 @@ has "$(q status inner)" HEALTHY "and does not answer for status"
 
 # ---- The identity of the directory ----
 
-ask() { # HEADER: sends one request and prints the answer.
-  python3 -c 'import os, sys
-fd = os.open(".quorumfs/rpc", os.O_RDWR)
-os.write(fd, sys.argv[1].encode() + b"\n")
-print(*os.pread(fd, 512, 0).decode().split()[:2])' "$1"
+ask() { # PATH INODE [VALUE]: puts or deletes a key whose directory is to have that inode, and prints the outcome.
+  python3 -c 'import rpc, sys
+print(rpc.change(".", sys.argv[1], *map(str.encode, sys.argv[3:]), anchor=(2, int(sys.argv[2]))))' "$@"
 }
 resolved=$(stat -c %i releases/1)
-has "$(ask "in 2 $resolved put - 22 releases/1/k")" applied "a request for the directory that was resolved is applied"
+has "$(ask releases/1/k "$resolved" x)" applied "a request for the directory that was resolved is applied"
 mv releases/1 releases/old && mv releases/2 releases/1
-is "$(ask "in 2 $resolved put - 22 releases/1/k") $(ls releases/1)" "error 116 " \
+is "$(ask releases/1/k "$resolved" x) $(ls releases/1)" "116 " \
   "it is refused once another directory has that path"
-is "$(ask "in 2 $resolved delete - releases/2/k")" "error 2" "or none has"
+is "$(ask releases/2/k "$resolved")" 2 "or none has"
 
 # ---- Depth ----
 

@@ -19,6 +19,8 @@ import os
 import random
 import sys
 
+import rpc
+
 FILES = ["a", "a", "b", "d/a", "e/a"]
 LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
@@ -70,11 +72,6 @@ class Caller:
         oldest = self.files.pop(0)
         if oldest != NO_FILE:
             os.close(oldest)
-
-    def rpc(self, line, value=b""):
-        with open("../.quorumfs/rpc", "r+b", buffering=0) as file:
-            file.write(line.encode() + b"\n" + value)
-            os.pread(file.fileno(), 300, 0)
 
     def do_open(self):
         self.open(self.name())
@@ -150,10 +147,10 @@ class Caller:
         os.fsync(self.file())
 
     def do_put(self):
-        self.rpc(f"put - 22 {self.directory}/{self.name()}", self.value())
+        rpc.change("..", f"{self.directory}/{self.name()}", self.value())
 
     def do_delete(self):
-        self.rpc(f"delete - {self.directory}/{self.name()}")
+        rpc.change("..", f"{self.directory}/{self.name()}")
 
 
 def work(directory, calls, seed):

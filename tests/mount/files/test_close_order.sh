@@ -10,6 +10,8 @@ cat >"$work/order.py" <<'END'
 import os
 import sys
 
+import rpc
+
 os.chdir(sys.argv[1])
 TRIES = 16
 
@@ -22,9 +24,7 @@ def write(name, value, flags=os.O_CREAT | os.O_TRUNC):
 
 
 def put(name, _fd):
-    with open(".quorumfs/rpc", "r+b", buffering=0) as rpc:
-        rpc.write(f"put - 22 {name}\nx".encode())
-        os.pread(rpc.fileno(), 512, 0)
+    rpc.change(".", name, b"x")
 
 
 def delay(ms):

@@ -10,6 +10,8 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+import rpc
+
 MOUNT, LENGTH = sys.argv[1], int(sys.argv[2])
 NAMES = ["a", "a/b"]
 REQUESTS = list(itertools.product(["put", "delete"], NAMES, [1, 2, 3]))
@@ -22,12 +24,7 @@ def send(verb, key, timestamp):
             os.makedirs(os.path.dirname(f"{MOUNT}/{key}"), exist_ok=True)
         except FileExistsError:
             return errno.ENOTDIR
-    with open(f"{MOUNT}/.quorumfs/rpc", "r+b", buffering=0) as rpc:
-        rpc.write(
-            (f"put {timestamp} 022 {key}\n{timestamp}" if verb == "put" else f"delete {timestamp} {key}\n").encode()
-        )
-        words = os.pread(rpc.fileno(), 512, 0).decode().split()
-    return int(words[1]) if words[0] == "error" else words[0]
+    return rpc.change(MOUNT, key, b"%d" % timestamp if verb == "put" else None, timestamp=timestamp)
 
 
 def may_refuse(error, root, name, timestamp, versions):

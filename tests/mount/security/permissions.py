@@ -17,6 +17,8 @@ import struct
 import sys
 import time
 
+import rpc
+
 MOUNT, CASES = sys.argv[1], int(sys.argv[2])
 rng = random.Random(int(sys.argv[3]))
 USERS, GROUPS = (1000, 1001, 1002), (2000, 2001, 2002)
@@ -43,17 +45,10 @@ def control_file(name):
     return f"{MOUNT}/.quorumfs/{'' if os.geteuid() == 0 else 'public-'}{name}"
 
 
-def ask(text):
-    """Sends a request to the daemon. Returns 0, or the errno in the reply."""
-    fd = os.open(control_file("rpc"), os.O_RDWR)
-    try:
-        os.write(fd, text)
-        answer = os.pread(fd, 512, 0).split()
-    except OSError as error:
-        return error.errno
-    finally:
-        os.close(fd)
-    return int(answer[1]) if answer[0] == b"error" else 0
+def ask(path, value=None):
+    """Sends a put, or without a value a deletion, to the daemon. Returns 0, or the errno in the reply."""
+    outcome = rpc.change(MOUNT, path, value)
+    return outcome if isinstance(outcome, int) else 0
 
 
 def access_list(mode):
@@ -139,10 +134,10 @@ def compare(number, upper, lower, file, uid, gid, groups, deletes):
     key = f"daemon{number}/a/b/k".encode()
     if deletes:
         expected = as_user(uid, gid, groups, lambda: remove(path, file is not None))
-        got = as_user(uid, gid, groups, lambda: ask(b"delete - " + key + b"\n"))
+        got = as_user(uid, gid, groups, lambda: ask(key))
     else:
         expected = as_user(uid, gid, groups, lambda: write(path))
-        got = as_user(uid, gid, groups, lambda: ask(b"put - 22 " + key + b"\nnew"))
+        got = as_user(uid, gid, groups, lambda: ask(key, b"new"))
     expected = errno.EACCES if expected == errno.EPERM else expected
     # The daemon always applies protected_regular=2, whereas the kernel's setting varies.
     if not deletes and file is not None and lower[2] & 0o1000 and lower[2] & 0o022 and file[0] not in (uid, lower[0]):
@@ -168,7 +163,7 @@ def compare_missing_directories(number):
     for twin in ("kernel", "daemon"):
         make(f"{twin}-missing{number}", upper, lower, None)
     expected = as_user(uid, gid, [], lambda: os.mkdir(f"{MOUNT}/kernel-missing{number}/a/b/no") or 0)
-    got = as_user(uid, gid, [], lambda: ask(f"delete - daemon-missing{number}/a/b/no/such/key\n".encode()))
+    got = as_user(uid, gid, [], lambda: ask(f"daemon-missing{number}/a/b/no/such/key"))
     if got != expected:
         print(
             f"delete below missing directories by {uid}:{gid}: mkdir gives {expected}, the daemon {got}; "
@@ -223,7 +218,7 @@ def compare_watching(number):
 
         for path in (f"{top}/a/b", f"{top}/a", top):
             write(f"{MOUNT}/{path}/written")
-            ask(f"put - 22 {path}/put\nx".encode())
+            ask(f"{path}/put", b"x")
             os.chmod(f"{MOUNT}/{path}/put", 0o600)
             for kind, name in (("put", "written"), ("put", "put"), ("attr", "put")):
                 expect_event(kind, f"{path}/{name}")
@@ -235,7 +230,7 @@ def compare_watching(number):
         os.chown(f"{MOUNT}/{top}/a", 0, 0)
         expected += [f"attr {top}/a\n"] * 2
         write(f"{MOUNT}/{top}/a/b/closed")
-        ask(f"put - 22 {top}/a/b/closed\nx".encode())
+        ask(f"{top}/a/b/closed", b"x")
         write(f"{MOUNT}/{top}/last")
         os.unlink(f"{MOUNT}/{top}/last")
         expected += [f"put {top}/last\n", f"delete {top}/last\n"]
@@ -279,9 +274,9 @@ def race():
         allowed = done = 0
         while done < puts or (allowed == 0 and done < 1000 * puts):
             done += 1
-            allowed += ask(b"put - 22 exchanged/mine/k\nx") == 0
-            ask(b"put - 22 exchanged/mine/kept\nx")
-            ask(b"delete - exchanged/mine/kept\n")
+            allowed += ask("exchanged/mine/k", b"x") == 0
+            ask("exchanged/mine/kept", b"x")
+            ask("exchanged/mine/kept")
         return min(allowed, 255)
 
     children = []

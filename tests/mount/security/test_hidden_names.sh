@@ -49,10 +49,9 @@ lent=$(find "$control/" \( -name keys -o -name at -o -name snapshots \) -prune -
 has "$lent" "since the mount" "the user who mounted the store may read the public status"
 is "$(grep -c secret <<<"$lent")" 0 "no file that all may read shows a private name to the user who mounted the store"
 is "$(sort "$work/refused")" "cat: $control/public-events: Permission denied
-cat: $control/public-rpc: Permission denied
-cat: $control/public-scan: Permission denied" "the public files that act with the opener's rights refuse that user"
-is "$(cd "$control" && stat -c %a status status.json rpc events copy log last-error | xargs)" \
-  "600 400 600 400 600 400 400" "the modes of the privileged files exclude other users"
+cat: $control/public-rpc: Permission denied" "the public files that act with the opener's rights refuse that user"
+is "$(cd "$control" && stat -c %a status status.json rpc events log last-error | xargs)" \
+  "600 400 600 400 400 400" "the modes of the privileged files exclude other users"
 
 needs_root "another user sees no name from a private directory" || finish
 as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }

@@ -1,26 +1,17 @@
-/* copy_message.c - encodes and decodes the messages of `quorumfs copy` as GVariants. */
-#include "fs/util/copy_message.h"
+/* rpc_message.c - encodes and decodes the messages of .quorumfs/rpc. See rpc_message.h. */
+#include "fs/util/rpc_message.h"
 #include "storage/record/author.h"
 
 #include <string.h>
 
-/* Protocol version. Increment it when the format or meaning of a message changes. */
-#define PROTOCOL 0x71630003u
-#define MESSAGE_TYPE "(uuuayayayttbayay)"
-#define MESSAGE_FORMAT "(uuu^ay^ay^ayttb@ay@ay)"
+G_STATIC_ASSERT(sizeof(QfsRpcMessage) == offsetof(QfsRpcMessage, fields) + QFS_VERB_FIELDS_BYTES);
 
-/* The records of a message are one string of bytes, because GVariant takes microseconds for each field.
- * A record is this head, followed by its key, its stored extended attributes and its tail. */
+/* A record is this head, followed by its key, its stored extended attributes and its tail. */
 typedef struct {
   guint64 kind, number, timestamp, digest, tail_offset, mode, uid, gid, rdev, size;
   gint64 atime_ns, mtime_ns, ctime_ns, btime_ns;
   guint64 key_len, xattrs_len, tail_len;
 } Head;
-
-static GVariant *encode_bytes(GBytes *bytes) {
-  g_autoptr(GBytes) none = qfs_bytes_none();
-  return g_variant_new_from_bytes(G_VARIANT_TYPE_BYTESTRING, bytes != NULL ? bytes : none, TRUE);
-}
 
 static void encode_record(const QfsRecord *record, GByteArray *out) {
   const QfsAttr *attr = &record->attr;
@@ -49,27 +40,40 @@ static void encode_record(const QfsRecord *record, GByteArray *out) {
     g_byte_array_append(out, g_bytes_get_data(record->tail, NULL), (guint)head.tail_len);
 }
 
-static const char *or_empty(const char *text) {
-  return text != NULL ? text : "";
+static guint32 encode_text(const char *text, GByteArray *out) {
+  const guint len = text != NULL ? (guint)strlen(text) : 0;
+  g_byte_array_append(out, (const guint8 *)text, len);
+  return len;
 }
 
-GBytes *qfs_copy_message_encode(const QfsCopyMessage *message) {
-  GByteArray *encoded = g_byte_array_new();
+GBytes *qfs_rpc_message_encode(const QfsRpcMessage *message) {
+  QfsRpcMessageHead head = {.protocol = QFS_RPC_PROTOCOL,
+                            .verb = message->verb,
+                            .error = message->error,
+                            .step = message->step};
+  GByteArray *out = g_byte_array_set_size(g_byte_array_new(), sizeof head);
+  head.sentence_len = encode_text(message->sentence, out);
+  head.key_len = encode_text(message->key, out);
+  head.key2_len = encode_text(message->key2, out);
+  head.path_len = encode_text(message->path, out);
+  const guint records_at = out->len;
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
-    encode_record(message->records->pdata[i], encoded);
-  g_autoptr(GBytes) records = g_byte_array_free_to_bytes(encoded);
-  g_autoptr(GVariant) variant = g_variant_ref_sink(g_variant_new(
-      MESSAGE_FORMAT, PROTOCOL, message->verb, message->error, or_empty(message->key),
-      or_empty(message->key2), or_empty(message->path), message->offset, message->length,
-      message->flag, encode_bytes(records), encode_bytes(message->data)));
-  return g_variant_get_data_as_bytes(variant);
+    encode_record(message->records->pdata[i], out);
+  head.records_len = out->len - records_at;
+  if (message->data != NULL)
+    g_byte_array_append(out, g_bytes_get_data(message->data, NULL),
+                        (guint)g_bytes_get_size(message->data));
+  head.length = out->len;
+  memcpy(head.fields, message->fields, sizeof head.fields);
+  memcpy(out->data, &head, sizeof head);
+  return g_byte_array_free_to_bytes(out);
 }
 
-/* Decodes the record at the offset *at, and advances *at. Returns NULL if it is cut off. The record gets
+/* Decodes the record at *at, and advances *at. Returns NULL if it passes `end`. The record gets
  * copies of its bytes, because it would otherwise keep the whole message in memory. */
-static QfsRecord *decode_record(GVariant *records, gsize *at) {
-  const char *from = (const char *)g_variant_get_data(records) + *at;
-  const gsize left = g_variant_get_size(records) - *at;
+static QfsRecord *decode_record(const char **at, const char *end) {
+  const char *from = *at;
+  const gsize left = (gsize)(end - from);
   Head head;
   if (left < sizeof head)
     return NULL;
@@ -102,22 +106,37 @@ static QfsRecord *decode_record(GVariant *records, gsize *at) {
   return record;
 }
 
-QfsCopyMessage *qfs_copy_message_decode(GBytes *bytes) {
-  g_autoptr(GVariant) variant =
-      g_variant_ref_sink(g_variant_new_from_bytes(G_VARIANT_TYPE(MESSAGE_TYPE), bytes, FALSE));
-  g_autoptr(GVariant) records = NULL, data = NULL;
-  g_autoptr(QfsCopyMessage) message = g_new0(QfsCopyMessage, 1);
-  guint32 protocol;
-  g_variant_get(variant, MESSAGE_FORMAT, &protocol, &message->verb, &message->error, &message->key,
-                &message->key2, &message->path, &message->offset, &message->length, &message->flag,
-                &records, &data);
-  message->data =
-      g_variant_get_size(data) > 0 ? g_variant_get_data_as_bytes(data) : qfs_bytes_none();
-  message->records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  if (protocol != PROTOCOL || message->verb > QFS_COPY_VIEW)
+static char *decode_text(const char **at, gsize len) {
+  *at += len;
+  return g_strndup(*at - len, len);
+}
+
+QfsRpcMessage *qfs_rpc_message_decode(GBytes *bytes) {
+  gsize len;
+  const char *const start = g_bytes_get_data(bytes, &len);
+  QfsRpcMessageHead head;
+  if (len < sizeof head)
     return NULL;
-  for (gsize at = 0; at < g_variant_get_size(records);) {
-    g_autoptr(QfsRecord) record = decode_record(records, &at);
+  memcpy(&head, start, sizeof head);
+  const gsize data_at = sizeof head + head.sentence_len + head.key_len + head.key2_len +
+                        head.path_len + head.records_len;
+  if (head.protocol != QFS_RPC_PROTOCOL || head.length != len || data_at > len)
+    return NULL;
+  g_autoptr(QfsRpcMessage) message = g_new(QfsRpcMessage, 1);
+  *message =
+      (QfsRpcMessage){.verb = head.verb,
+                      .error = head.error,
+                      .step = head.step,
+                      .records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+                      .data = g_bytes_new_from_bytes(bytes, data_at, len - data_at)};
+  memcpy(message->fields, head.fields, sizeof head.fields);
+  const char *at = start + sizeof head;
+  message->sentence = decode_text(&at, head.sentence_len);
+  message->key = decode_text(&at, head.key_len);
+  message->key2 = decode_text(&at, head.key2_len);
+  message->path = decode_text(&at, head.path_len);
+  while (at < start + data_at) {
+    g_autoptr(QfsRecord) record = decode_record(&at, start + data_at);
     if (record == NULL || !qfs_record_is_valid(record) || message->records->len == QFS_COPY_PAGE)
       return NULL;
     g_ptr_array_add(message->records, g_steal_pointer(&record));
@@ -125,9 +144,10 @@ QfsCopyMessage *qfs_copy_message_decode(GBytes *bytes) {
   return g_steal_pointer(&message);
 }
 
-void qfs_copy_message_free(QfsCopyMessage *message) {
+void qfs_rpc_message_free(QfsRpcMessage *message) {
   if (message == NULL)
     return;
+  g_free(message->sentence);
   g_free(message->key);
   g_free(message->key2);
   g_free(message->path);

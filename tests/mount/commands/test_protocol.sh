@@ -1,0 +1,62 @@
+#!/usr/bin/env bash
+# Goal: all commands share one protocol. Its rules for a key are the same in `txn` and `import` as in `put` and
+# `delete`, and a read-only mount serves exactly the verbs that change nothing.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_store "$allow_other" || exit 1
+cd "$mnt" || exit 1
+q() { "$QUORUMFS" "$@"; }
+keep() { # COMMAND KEY TIMESTAMP MEMBER
+  q "$1" --timestamps keep . <<<"{\"key\":\"$2\",\"timestamp\":\"$3\",$4}"
+}
+
+for command in txn import; do
+  keep $command $command/missing/key 40 '"delete":true' >/dev/null
+  is "$(ls -d $command 2>/dev/null)$(q put -t 30 $command/missing/key older)" "superseded by 40" \
+    "a deletion by $command in a missing directory creates none, and wins over an older put"
+
+  q delete -q -t 50 $command/reused/key
+  has "$(keep $command $command/reused 30 '"value":"v"' 2>&1 || echo failed)" "higher timestamp 50" \
+    "$command refuses a file that would hide a later deletion"
+  keep $command $command/reused 60 '"value":"v"' >/dev/null
+  is "$(cat $command/reused)" v "$command gives a newer file the name of a missing directory"
+
+  q put -q $command/moved/other x && mv $command/moved $command/old
+  passes "$command fails for a key that it cannot order after a rename" \
+    not keep $command $command/moved/key 70 '"value":"v"'
+done
+fails_with 1 "Not a directory" "txn puts no file above a deletion whose timestamp it would hide" \
+  q txn --timestamps keep . <<<'{"key":"above","timestamp":"1","value":""}
+{"key":"above/key","timestamp":"9","delete":true}'
+
+if [ "$(id -u)" -eq 0 ]; then
+  chmod 755 "$work" && cp "$QUORUMFS" "$work/quorumfs" && install -m 2666 -g 1002 /dev/null outside &&
+    install -m 2666 -g 1003 /dev/null member || exit 1
+  setpriv --reuid 1001 --regid 1001 --groups 1003 "$work/quorumfs" txn -q . put outside x put member x
+  is "$(stat -c %a outside member | xargs)" "666 2666" "a user outside the file's group clears its set-group-ID bit"
+else
+  skip "a user outside the file's group clears its set-group-ID bit" "only root can act as another user"
+fi
+
+# Prints the verbs that the daemon accepts by ioctl. It walks the table until a number is no verb.
+verbs_by_ioctl() {
+  python3 -c 'import errno, fcntl, itertools, os, rpc, struct, sys
+fd = rpc.open_rpc(sys.argv[1], getattr(os, sys.argv[2]))
+for verb in itertools.count():
+    try:
+        fcntl.ioctl(fd, rpc.IOCTL_SEND, bytearray(struct.pack("I4092s", rpc.HEAD.size, rpc.encode(verb))))
+        print(rpc.VERBS[verb])
+    except OSError as error:
+        if error.errno != errno.EROFS:
+            sys.exit(error.errno != errno.EPROTO or verb != len(rpc.VERBS))' "$mnt" "$1" || echo failed
+}
+reading="SCAN BEGIN VIEW LIST GET LOOK READ SEEK CHANGES"
+is "$(verbs_by_ioctl O_RDWR | xargs)" "$reading" "no ioctl changes anything, even on a writable handle"
+
+cd / && unmount_store && mount_store ro || exit 1
+is "$(verbs_by_ioctl O_RDONLY | xargs)" "$reading" "a read-only mount serves only the verbs that read"
+fails_with 1 "Read-only file system" "it refuses a put" q put "$mnt/txn/reused" x
+is "$(q get --json --recursive "$mnt/txn" | grep -c '"value"')" 2 "get exports a tree from it"
+mapfile -t many < <(yes "$mnt/txn/reused" | head -n 1000)
+is "$(q get --json "${many[@]}" 2>&1 | grep -c '"value":"v"')" 1000 "and reads more keys than one ioctl can name"
+finish
