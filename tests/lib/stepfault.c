@@ -5,7 +5,7 @@
  *
  * Independently, the shell command $QFS_LOOKUP_RUNS runs before the lookup or listing whose number is
  * $QFS_LOOKUP_AT. If $QFS_PAUSES is set, the process stops itself with SIGSTOP before every change, and
- * after it has created a directory.
+ * after it has created a directory. With $QFS_PAUSES_AFTER_WRITE it does so after each pwrite(2).
  */
 #include <dirent.h>
 #include <dlfcn.h>
@@ -89,7 +89,14 @@ WRAP(int, renameat2, (int dir, Name name, int to, Name new, unsigned flags), dir
      flags)
 WRAP(int, unlinkat, (int dir, Name name, int flags), dir, name, flags)
 WRAP(int, chmod, (Name path, mode_t mode), path, mode)
-WRAP(ssize_t, pwrite64, (int fd, const void *bytes, size_t len, off64_t at), fd, bytes, len, at)
+
+ssize_t pwrite64(int fd, const void *bytes, size_t len, off64_t at) {
+  __typeof__(&pwrite64) real = (__typeof__(&pwrite64))dlsym(RTLD_NEXT, "pwrite64");
+  const ssize_t written = fails() ? -1 : real(fd, bytes, len, at);
+  if (getenv("QFS_PAUSES_AFTER_WRITE") != NULL)
+    raise(SIGSTOP);
+  return written;
+}
 
 #define PAUSE(name, parameters, ...)                                                               \
   int name parameters {                                                                            \

@@ -13,25 +13,24 @@ exec {broken}> >(true) && wait $!
 env --default-signal "$QUORUMFS" delete "$key" 1>&"$broken" 2>/dev/null
 is "$? $(ls "$mnt")" "4 " "a delete that prints to a closed pipe exits with 4"
 
-# put_around FAULT...: runs the fault when a put has sent its value, but has not yet seen the end of its input.
-# The fault may write more to descriptor 7. Returns the status of the put.
-mkfifo "$work/input"
-has_written() { [ "$(sed -n 's/^wchar: //p' "/proc/$1/io")" -ge "$2" ]; } # PID BYTES
+# put_around PAUSE FAULT: runs the fault just before (QFS_PAUSES) or just after (QFS_PAUSES_AFTER_WRITE) a put sends its
+# request. Returns the status of the put.
+is_stopped() { grep -q '^State:.T' "/proc/$1/status"; }
 put_around() {
   local put
-  "$QUORUMFS" put "$key" - <"$work/input" 2>"$work/said" &
+  env LD_PRELOAD="$(dirname "$QUORUMFS")/tests/lib/stepfault.so" "$1=1" "$QUORUMFS" put "$key" new 2>"$work/said" &
   put=$!
-  { printf %1000s new >&7 && within 60 has_written $put 1000 && "$@"; } 7>"$work/input"
+  within 60 is_stopped $put && "$2"
+  kill -CONT $put
   wait $put
 }
-kill_and_send_more() { kill_daemon; echo more >&7; }
 
 echo old >"$key"
-put_around kill_and_send_more
+put_around QFS_PAUSES kill_daemon
 is $? 1 "a put exits with 1 if the daemon dies before it has the value"
 mount_store || exit 1
 is "$(cat "$key")" old "the key is then unchanged"
-put_around kill_daemon
+put_around QFS_PAUSES_AFTER_WRITE kill_daemon
 is $? 4 "it exits with 4 if the commit gets no answer"
 has "$(<"$work/said")" "the outcome is unknown" "and says so"
 
@@ -40,7 +39,7 @@ cut_links() { for node in "$mnt"/.quorumfs/nodes/*; do echo 1 >"$node/drop"; don
 # The commit must begin before the daemon misses its nodes. A slow machine gets more time for that.
 for request_timeout_ms in 2000 10000 60000; do
   mount_store faults || exit 1
-  put_around cut_links
+  put_around QFS_PAUSES_AFTER_WRITE cut_links
   status=$?
   kill_daemon
   grep -q "Host is down" "$work/said" || break
