@@ -21,7 +21,7 @@ typedef struct {
   guint page_drops; /* How often the call has had the file's pages written back and dropped. */
 } QfsLockCall;
 
-/* Adds the lock handlers to the FUSE operation table, which must have its ioctl handler. */
+/* Adds the lock handlers to the FUSE operation table. */
 void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops);
 /* Keeps signals from ending a FLUSH that has fcntl(2) locks to release. They would otherwise remain for as
  * long as another process shares the descriptor. */
@@ -33,5 +33,7 @@ void qfs_locks_flush(QfsCall *call);
 /* Asynchronously releases all remaining locks that were set through `handle`. Called for
  * RELEASE. */
 void qfs_locks_release(QfsFs *fs, const QfsHandle *handle);
+/* Returns TRUE if an exclusive flock(2) is held through `handle`. */
+gboolean qfs_locks_have_exclusive_flock(QfsFs *fs, const QfsHandle *handle);
 /* Returns TRUE if a process of this host has an exclusive lock on the whole file. */
 gboolean qfs_locks_have_whole_file(QfsFs *fs, const QfsInode *inode);

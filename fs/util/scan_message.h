@@ -35,5 +35,6 @@ typedef struct {
   guint32 continues; /* A QFS_SCAN_DATA follows. */
   guint64 timestamp;
   gint64 deadline_ms;
+  char version[48]; /* As in user.quorumfs.version, for a value outside a tree. Otherwise empty. */
   QfsAuthorText author;
 } QfsScanFrame;

@@ -18,6 +18,10 @@ for command in "put $mnt/config evil" "watch --batch 1ms --count 1 $mnt"; do
   echo $((member - 1)) >/proc/sys/kernel/ns_last_pid # This counter belongs to the new namespace.
   setpriv --reuid 4322 --regid 4322 --clear-groups "$QUORUMFS" \$command >$work/\${command%% *}.said 2>&1
 done
+echo open >$mnt/open && chmod 644 $mnt/open && install -m 604 -g 4400 $mnt/open $mnt/barred
+for key in open barred; do
+  setpriv --reuid 4322 --regid 4322 --clear-groups "$QUORUMFS" get --json $mnt/\$key >>$work/get.said 2>&1
+done
 cat $mnt/config
 umount -i $mnt && flock $store/lock true
 END
@@ -26,6 +30,8 @@ is "$(unshare --pid --fork --kill-child bash "$work/inside" 2>>"$work/log")" goo
 for command in put watch; do
   passes "the refusal of $command names both causes" grep "PID namespace.*hidepid" "$work/$command.said"
 done
+is "$(grep -o '"value":"open\|"code":"denied' "$work/get.said" | tr -d '"' | xargs)" "value:open code:denied" \
+  "get --json still reads what no group could forbid"
 
 mount_store allow_other && mkdir -m 1777 "$mnt/shared" && as 4322 install -m 666 /dev/null "$mnt/shared/lock" || exit 1
 as 4321 touch "$mnt/shared/own" && as 4322 ln -s own "$mnt/shared/link" || exit 1
