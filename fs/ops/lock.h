@@ -17,8 +17,9 @@
 typedef struct {
   QfsCall call;
   QfsLock lock;
-  guint flags;      /* QFS_LOCK_* */
-  guint page_drops; /* How often the call has had the file's pages written back and dropped. */
+  guint flags;        /* QFS_LOCK_* */
+  guint page_drops;   /* How often the call has had the file's pages written back and dropped. */
+  gboolean ends_turn; /* It ends an exclusive lock on the whole file. */
 } QfsLockCall;
 
 /* Adds the lock handlers to the FUSE operation table. */

@@ -65,6 +65,8 @@ for host in a b a b; do
   [ "$seen" = boook ] || break
 done
 is "$seen" boook "they can read in turns under a shared lock"
+python3 -c 'import shutil, sys; shutil.copyfile(*sys.argv[1:])' "$a/turns" "$work/backup"
+is "$(tell b lock 'set 0 b' msync) $(tell b unlock)" "ok ok" "a program that copies the file between turns disturbs nobody"
 tell a lock 'get 0' unlock 'set 0 A' >/dev/null
 fails_with 1 "Text file busy" "a change after the unlock excludes other hosts again" overwrite "$b/turns" 0
 is "$(tell a lock unlock) $(tell b lock 'get 0') $(tell b unlock)" "ok Aoo ok" "the next lock stores that change"
@@ -72,6 +74,23 @@ tell a share 'set 0 S' >/dev/null
 fails_with 1 "Text file busy" "a change under a shared lock excludes other hosts" overwrite "$b/turns" 0
 end_program a
 end_program b
+
+old_file "$a/overtaken" 1
+start_reader a "$a/overtaken" 1
+tell a lock unprotect 'set 0 NEW' >/dev/null
+overwrite "$b/overtaken" 0
+is "$(tell a unlock)" EIO "an unlock fails if a write without a lock has overtaken its change"
+end_program a
+
+old_file "$a/peeked" 1
+start_reader b "$b/peeked" 1
+start_mapper a "$a/peeked" 1
+tell a 'get 0' >/dev/null
+tell b lock unprotect 'set 0 NEW' >/dev/null
+is "$(tell b unlock)" EIO "an unlock fails while another host uses its mapping without a lock"
+end_program b
+end_program a
+is "$(page_of "$a/peeked" 0) $(page_of "$b/peeked" 0)" "ooo ooo" "the file then keeps its content"
 
 bytes_read() { awk '$1 == "rchar:" { print $2 }' "/proc/${host_pid[a]}/io"; }
 old_file "$a/crowded" 1
