@@ -1,5 +1,6 @@
 /* opening.c - detects and looks up the openings of a directory. See opening.h. */
 #include "storage/record/opening.h"
+#include "storage/record/acl.h"
 #include "storage/record/xattrs.h"
 
 #include <string.h>
@@ -23,7 +24,9 @@ static Openings openings_of(const QfsRecord *directory) {
 }
 
 gboolean qfs_directory_is_private(const QfsRecord *directory) {
-  return (directory->attr.mode & S_IXOTH) == 0;
+  QfsProtection protection = {.mode = directory->attr.mode};
+  protection.acl = qfs_xattrs_find(directory->xattrs, QFS_XATTR_ACCESS_ACL, &protection.acl_len);
+  return qfs_protection_is_private(&protection);
 }
 
 static gboolean has_same_acl(const QfsRecord *a, const QfsRecord *b) {
@@ -34,10 +37,10 @@ static gboolean has_same_acl(const QfsRecord *a, const QfsRecord *b) {
                                         : a_len == b_len && memcmp(a_acl, b_acl, a_len) == 0;
 }
 
-/* The group's bits also limit the entries of an ACL. */
+/* The group's bits also limit the entries of an ACL. Whoever loses a group or an entry gets the others' bits. */
 static gboolean admits_more(const QfsRecord *record, const QfsRecord *base) {
   return (record->attr.mode & ~base->attr.mode & SEARCH_BITS) != 0 ||
-         ((record->attr.mode & S_IXGRP) != 0 &&
+         ((record->attr.mode & SEARCH_BITS) != 0 &&
           (record->attr.gid != base->attr.gid || !has_same_acl(record, base)));
 }
 

@@ -126,6 +126,13 @@ if command -v setfacl >/dev/null; then
 1 g:5001:-,g::rx,o::rx g::rx,o::rx
 1 u:5001:rwx,m::rx u:5001:rwx
 END
+  mkdir denying && setfacl -m u:5001:- denying && mkdir -m 705 grouped && chgrp 5001 grouped
+  echo secret | tee {denying,grouped}/f >/dev/null && "$QUORUMFS" snapshot create denied "$mnt" >/dev/null
+  echo public | tee {denying,grouped}/f >/dev/null && setfacl -b denying && chmod 755 grouped
+  for arguments in {previous,denied}" "{denying,grouped}/f; do
+    # shellcheck disable=SC2086
+    fails_with 1 "a directory above it" "restore --at $arguments is refused" "$QUORUMFS" restore -q --at $arguments
+  done
 else
   skip "directories with ACLs" "needs setfacl"
 fi
