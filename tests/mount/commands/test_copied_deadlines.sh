@@ -12,6 +12,7 @@ deadline() { getfattr --absolute-names --only-values -n $expires "$1"; }
 with_cp() { cp -a "$1/." "$2"; }
 with_rsync() { rsync -aX "$1/" "$2/"; }
 with_tar() { set -o pipefail && tar --xattrs -cC "$1" . | tar --xattrs --xattrs-include='*' -xC "$2"; }
+with_python() { python3 -c 'import shutil, sys; shutil.copytree(*sys.argv[1:], dirs_exist_ok=True)' "$1" "$2"; }
 with_restic() { (cd "$1" && restic -q backup --force .) && restic -q restore latest --target "$2" >/dev/null; }
 
 mkdir "$mnt/keys" "$work/expired"
@@ -20,7 +21,7 @@ echo plain | tee "$mnt/keys/plain" "$work/expired"/{plain,token} >/dev/null
 random_bytes 300000 >"$work/expired/large"
 setfattr -n $expires -v 1000000000.000 "$work/expired"/{token,large} || exit 1
 
-for tool in cp rsync tar restic; do
+for tool in cp rsync tar restic python; do
   mkdir "$mnt/$tool" "$mnt/$tool-late"
   is_empty "$("with_$tool" "$mnt/keys" "$mnt/$tool" 2>&1)" "$tool copies an expiring key"
   is "$(deadline "$mnt/$tool/token") $(getfattr -d "$mnt/$tool/plain")" "$(deadline "$mnt/keys/token") " \
@@ -28,7 +29,7 @@ for tool in cp rsync tar restic; do
   is_empty "$("with_$tool" "$work/expired" "$mnt/$tool-late" 2>&1)" "$tool restores keys whose deadline has passed"
 done
 has_only_plain() { [ "$(ls -A "$mnt/$1-late")" = plain ]; }
-for tool in cp rsync tar restic; do
+for tool in cp rsync tar restic python; do
   passes "the late keys from $tool expire" within 60 has_only_plain $tool
 done
 
