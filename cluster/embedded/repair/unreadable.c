@@ -33,7 +33,7 @@ char *qfs_unreadable_reason(const QfsCoordinator *c) {
     g_string_append(reason, "delete the file and ");
   if (snapshot != NULL)
     g_string_append_printf(reason, "delete the snapshot %s and ", snapshot);
-  g_string_append(reason, "run 'quorumfs gc --history'");
+  g_string_append(reason, "run 'quorumfs gc --history MOUNTPOINT'");
   return g_string_free(reason, FALSE);
 }
 

@@ -47,7 +47,7 @@ unmount_store
 
 mount_store nodes=1,replicas=1
 passes "a shrink names a file that it waits for, and the way out" within 60 status_has \
-  "; if that stays unreadable, delete the file and delete the snapshot keep and run 'quorumfs gc --history'"
+  "; if that stays unreadable, delete the file and delete the snapshot keep and run 'quorumfs gc --history MOUNTPOINT'"
 fails_with 1 "a disk to read " "so does gc" "$QUORUMFS" gc "$mnt"
 passes "an unreadable file can be overwritten" cp "$work/once" "$mnt/a"
 passes "the others can be removed" rm "$mnt"/[b-f]
