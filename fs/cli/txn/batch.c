@@ -12,57 +12,63 @@ static void append_step(GByteArray *out, const CliStep *step, gconstpointer valu
   g_byte_array_append(out, value, head.value_len);
 }
 
-/* Sends `request` with the encoded `steps`, which it frees. */
-static int call(CliRpc *rpc, QfsRpcMessage request, GByteArray *steps, QfsRpcMessage **out_reply) {
-  g_autoptr(GBytes) data = request.data = g_byte_array_free_to_bytes(steps);
+/* Sends `request` with the encoded `steps`. */
+static int call(CliRpc *rpc, QfsRpcMessage request, const GByteArray *steps,
+                QfsRpcMessage **out_reply) {
+  g_autoptr(GBytes) data = request.data = g_bytes_new_static(steps->data, steps->len);
   return cli_rpc_call(rpc, &request, out_reply);
 }
 
-/* Returns the piece of a put's value at `offset`. Only the last is short. Prints an error on failure. */
-static GBytes *read_piece(const CliStep *step, guint64 offset) {
-  if (step->value != NULL)
-    return g_bytes_new_from_bytes(step->value, offset,
-                                  MIN(QFS_UPLOAD_PIECE, g_bytes_get_size(step->value) - offset));
-  g_autofree char *buffer = g_malloc(QFS_UPLOAD_PIECE);
+/* Appends the piece of a put's value at `offset`. Only the last is short. Returns FALSE after printing an
+ * error. */
+static gboolean append_piece(GByteArray *out, const CliStep *step, guint64 offset) {
+  if (step->value != NULL) {
+    gsize size;
+    const guint8 *value = g_bytes_get_data(step->value, &size);
+    if (offset < size)
+      g_byte_array_append(out, value + offset, (guint)MIN(QFS_UPLOAD_PIECE, size - offset));
+    return TRUE;
+  }
   struct stat st;
   const guint64 size = fstat(STDIN_FILENO, &st) == 0 ? (guint64)st.st_size : 0;
+  const guint start = out->len;
+  g_byte_array_set_size(out, start + QFS_UPLOAD_PIECE);
   gsize len = 0;
   for (gssize got = 1; got > 0 && len < QFS_UPLOAD_PIECE; len += (gsize)got) {
     cli_progress_set(offset + len, size);
-    got = TEMP_FAILURE_RETRY(read(STDIN_FILENO, buffer + len, QFS_UPLOAD_PIECE - len));
+    got = TEMP_FAILURE_RETRY(read(STDIN_FILENO, out->data + start + len, QFS_UPLOAD_PIECE - len));
     if (got < 0) {
       cli_fail(cli_code(errno), "cannot read standard input: %s", g_strerror(errno));
-      return NULL;
+      return FALSE;
     }
   }
-  return g_bytes_new_take(g_steal_pointer(&buffer), len);
+  g_byte_array_set_size(out, start + (guint)len);
+  return TRUE;
 }
 
-/* Appends a single put to `out`. A large value is uploaded first, which it notes in `request`. Returns 0,
- * an errno value, or -1 after printing an error. */
-static int append_put(CliRpc *rpc, QfsRpcMessage *request, const CliStep *step, GByteArray *out,
+/* Encodes a single put into `out`, which must be empty. A large value is uploaded first, which it notes in
+ * `request`. Returns 0, an errno value, or -1 after printing an error. */
+static int encode_put(CliRpc *rpc, QfsRpcMessage *request, const CliStep *step, GByteArray *out,
                       QfsRpcMessage **out_reply) {
-  gsize len = QFS_UPLOAD_PIECE;
-  for (guint64 offset = 0; len == QFS_UPLOAD_PIECE; offset += len) {
-    g_autoptr(GBytes) piece = read_piece(step, offset);
-    if (piece == NULL)
+  append_step(out, step, NULL, 0);
+  const guint value_at = out->len;
+  for (guint64 offset = 0;; offset += QFS_UPLOAD_PIECE) {
+    if (!append_piece(out, step, offset))
       return -1;
-    gconstpointer bytes = g_bytes_get_data(piece, &len);
-    if (len == 0 || (offset == 0 && len < QFS_UPLOAD_PIECE)) {
-      append_step(out, step, bytes, len);
+    const guint32 len = ((QfsStepHead *)out->data)->value_len = out->len - value_at;
+    if (len == 0 || (offset == 0 && len < QFS_UPLOAD_PIECE))
       return 0;
-    }
-    GByteArray *encoded = g_byte_array_new();
-    append_step(encoded, step, bytes, len);
-    const int error = call(rpc, (QfsRpcMessage){.verb = QFS_VERB_UPLOAD, .change = request->change},
-                           encoded, out_reply);
+    const QfsRpcMessage upload = {.verb = QFS_VERB_UPLOAD, .change = request->change};
+    const int error = call(rpc, upload, out, out_reply);
     if (error != 0)
       return error;
     g_clear_pointer(out_reply, qfs_rpc_message_free);
     request->change.is_uploaded = TRUE;
+    g_byte_array_set_size(out, value_at);
+    ((QfsStepHead *)out->data)->value_len = 0;
+    if (len < QFS_UPLOAD_PIECE)
+      return 0;
   }
-  append_step(out, step, NULL, 0);
-  return 0;
 }
 
 static gboolean has_daemon_ended(int error) {
@@ -121,7 +127,7 @@ int cli_batch_send(const CliStore *store, const char *path, CliStep *steps, guin
     gsize len = 0;
     gconstpointer value = step->value != NULL ? g_bytes_get_data(step->value, &len) : NULL;
     if (request.change.is_single && step->action.verb == CLI_VERB_PUT)
-      error = append_put(&rpc, &request, step, encoded, &reply);
+      error = encode_put(&rpc, &request, step, encoded, &reply);
     else
       append_step(encoded, step, value, len);
   }
@@ -131,7 +137,7 @@ int cli_batch_send(const CliStore *store, const char *path, CliStep *steps, guin
     return cli_rpc_failed(path, error, reply->sentence);
   if (error != 0)
     return cli_rpc_failed_in_store(store, path, error);
-  error = call(&rpc, request, g_steal_pointer(&encoded), &reply);
+  error = call(&rpc, request, encoded, &reply);
   if (reply != NULL)
     return take_reply(path, reply, steps, n, out_refusal);
   return rpc.was_sent ? commit_failed(path, error, cli_explain(store, error))
