@@ -257,7 +257,8 @@ def part_stalled():
     os.remove("long/z/removed")
     os.rename("long/z/renamed", "long/z/other")
     os.rename("long/z", "elsewhere")
-    run("gc", "--history", MOUNT)
+    # Over etcd, --history ends all earlier revisions on purpose, including that of the dump.
+    run("gc", *([] if os.environ.get("OVER_ETCD") else ["--history"]), MOUNT)
     with open(f"/proc/{command.pid}/status") as status:
         peak_kib = next(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
     lines = [json.loads(line) for line in (first + command.communicate()[0]).splitlines()]
