@@ -120,7 +120,7 @@ static void answer(QfsRequest *request, gpointer user_data) {
         reply.error = EIO;
     break;
   case QFS_VERB_LOOK:
-    reply.data = chunks = identify_chunks(request->record);
+    reply.data = chunks = request->record != NULL ? identify_chunks(request->record) : NULL;
     break;
   case QFS_VERB_VIEW:
     reply.view.id = call->view = request->snapshots.id;
