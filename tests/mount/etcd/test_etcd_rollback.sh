@@ -5,12 +5,16 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 . "$top/tests/lib/recipe.sh"
+. "$top/tests/mount/history/renamed_links.sh"
 unset S3_SERVER
 start_etcd single && mount_host a compact=0 && mount_host b || exit 1
 mount_store snapshot_interval=1h || exit 1
 a=$work/a b=$work/b
 cp "${QUORUMFS%/*}/tests/lib/stepfault.so" "$work" || exit 1
 random_bytes 100K >"$work/large"
+
+mark() { readlink "$a/.quorumfs/at/-0s"; }
+cd "$a" && check_renamed_links && cd / || exit 1
 
 present() { readlink "$a/.quorumfs/at/-0s"; }
 describe() { # DIRECTORY

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: `snapshot`, `log` and `restore` manage snapshots, list versions, and roll any tree back exactly and reversibly.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/renamed_links.sh"
 request_timeout_ms=30000
 mount_store history=0 || exit 1
 q() { "$QUORUMFS" "$@"; }
@@ -99,6 +100,9 @@ if needs_root "$name"; then
   fails_with 1 "is a mount point" "$name" \
     unshare -m bash -c "mount --bind '$work/outside' '$tree/absent-tree' && '$QUORUMFS' restore --at old '$tree'"
 fi
+
+mark() { snap "links-$SRANDOM" && q snapshot list --json "$mnt" | jq -r '.snapshots | max_by(.id).name'; }
+cd "$mnt" && check_renamed_links && cd / || exit 1
 
 q restore --at empty "$mnt" >/dev/null
 is "$? $(ls -A "$mnt")" "0 " "the whole store can be rolled back"
