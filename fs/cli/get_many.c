@@ -6,7 +6,8 @@
  * exit status, then fails on a truncated dump too.
  */
 #include "fs/cli/get_many.h"
-#include "fs/cli/history/history.h"
+#include "fs/cli/history/timeline.h"
+#include "fs/util/shell.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -223,28 +224,33 @@ static gboolean add_path(Dump *dump, const char *path) {
   return TRUE;
 }
 
-/* Opens the snapshot that `when` means, so that it does not expire, and sets *out_id. Returns -1 after
- * printing an error. */
-static int open_snapshot(const CliStore *store, const char *when, guint64 *out_id) {
-  g_auto(CliHistory) history = {.command = "get"};
-  g_autofree char *name = g_strdup(when);
-  if (cli_history_find(&history, store->path, 0) != CLI_OK ||
-      cli_history_resolve(&history, &name) != CLI_OK)
+/* Sets the request to the state that `when` means for all its paths, and opens that so that it does not expire.
+ * Returns -1 after printing an error. */
+static int open_state(Dump *dump, const char *when) {
+  g_autoptr(GPtrArray) keys = g_ptr_array_new();
+  g_autoptr(GString) operands =
+      g_string_new(dump->request.scan.is_recursive ? "--json --recursive" : "--json");
+  char *key = (char *)dump->paths->data;
+  for (guint i = 0; i < dump->given->len; i++) {
+    g_autofree char *word = qfs_shell_path(dump->given->pdata[i]);
+    g_string_append_printf(operands, " %s", word);
+    g_ptr_array_add(keys, key += strlen(key) + 1);
+  }
+  g_ptr_array_add(keys, NULL);
+  g_auto(CliHistory)
+      history = {.command = "get", .keys = (char **)keys->pdata, .operands = operands->str};
+  CliState state = {0};
+  if (cli_history_find(&history, dump->store->path, 0) != CLI_OK)
     return -1;
-  g_auto(CliFd) top = cli_history_open(&history, name);
-  if (top < 0) {
+  g_free(history.path);
+  history.path = g_strdup(dump->is_single ? dump->given->pdata[0] : "one of the paths");
+  if (cli_state_resolve(&history, when, CLI_SCOPE_SNAPSHOT, &state) != CLI_OK)
+    return -1;
+  dump->request.scan.snapshot = state.id;
+  const int top = cli_state_open(&history, &state);
+  if (top < 0)
     cli_history_fail(&history, when, errno);
-    return -1;
-  }
-  g_autoptr(json_t) status = cli_history_status(&history);
-  json_t *snapshot = status != NULL ? cli_history_snapshot(status, name) : NULL;
-  if (snapshot == NULL) {
-    if (status != NULL)
-      cli_history_fail(&history, when, ESTALE);
-    return -1;
-  }
-  *out_id = (guint64)cli_number(snapshot, "id");
-  return g_steal_fd(&top);
+  return top;
 }
 
 static void read_paths(Dump *dump, char **paths, const char *when) {
@@ -256,8 +262,7 @@ static void read_paths(Dump *dump, char **paths, const char *when) {
   }
   if (dump->store == NULL)
     return;
-  g_auto(CliFd) snapshot =
-      when != NULL ? open_snapshot(dump->store, when, &dump->request.scan.snapshot) : -1;
+  g_auto(CliFd) snapshot = when != NULL ? open_state(dump, when) : -1;
   g_autoptr(GBytes) data = dump->request.data =
       g_bytes_new_static(dump->paths->data, dump->paths->len);
   if (when != NULL && snapshot < 0)

@@ -1,14 +1,18 @@
-/* snapshot_at.c - compares a snapshot with the next one and with the trash. See snapshot_at.h. */
-#include "fs/cli/history/snapshot_at.h"
-
-#include "fs/cli/history/choice.h"
+/* snapshot_at.c - decides whether the last snapshot before a time shows a path as it was at that time.
+ *
+ * Suppose that the snapshots of 10:00 and 11:00 are kept, and that a user asks for 10:30. The first one
+ * is right if the store did not change until then, if the path is the same in both, or if the trash and
+ * the birth times show that each difference arose after 10:30. Otherwise the user must choose.
+ */
 #include "fs/cli/history/diff.h"
+#include "fs/cli/history/state_at.h"
 #include "fs/cli/history/timeline.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
+#define LINKS_MAX 40
 
 typedef struct {
   const CliHistory *history;
@@ -134,77 +138,98 @@ static gboolean directories_agree(const Inquiry *inquiry, QfsDeleted *top, const
   return TRUE;
 }
 
-static int ask(const CliHistory *history, const char *given, json_t *before, json_t *after) {
-  g_autoptr(json_t) choices = json_array();
-  g_autoptr(GString) text = g_string_new(NULL);
-  if (after != NULL)
-    qfs_timeline_offer(history, cli_history_when(after), cli_history_time(after),
-                       "the next snapshot", choices, text);
-  qfs_timeline_offer(history, cli_history_when(before), cli_history_time(before),
-                     "the last snapshot before", choices, text);
-  g_autofree char *message = g_strdup_printf(
-      "%s: %s: no snapshot shows its state at %s; nothing was changed; choose one of the nearest:",
-      history->command, history->path, given);
-  cli_fail_ambiguous(message, choices, text->str);
-  return CLI_FAILED;
+/* Returns TRUE if the trash and the birth times show that all `changes` of the `keys` came after the time. */
+static gboolean all_came_later(Inquiry *inquiry, char **keys, const GArray *changes) {
+  for (CliHistory one = *inquiry->history; (one.key = *keys) != NULL; keys++) {
+    g_autoptr(QfsDeleted) top = qfs_deleted_load(&one, QFS_LOAD_DIRECTORIES);
+    if (top == NULL || !trash_agrees(inquiry, top) || !directories_agree(inquiry, top, changes))
+      return FALSE;
+  }
+  return are_all_later(inquiry, changes);
 }
 
-/* Returns the first readable snapshot after `snapshot`, or NULL. */
-static json_t *snapshot_after(json_t *status, json_t *snapshot) {
-  json_t *snapshots = json_object_get(status, "snapshots");
+/* Follows `key` through the symbolic links of the snapshot `top`, as a scan does. Adds those links to the set
+ * `keys`, and then the file at which the path ends or breaks off. */
+static void add_followed(const CliHistory *history, int top, const char *key, GHashTable *keys) {
+  g_autofree char *root = g_build_filename(history->root, "/", NULL), *dir = g_strdup(root);
+  g_autoptr(GString) rest = g_string_new(key);
+  for (guint links = 0; links < LINKS_MAX;) {
+    g_autofree char *name = g_strndup(rest->str, strcspn(rest->str, "/")),
+                    *path = g_canonicalize_filename(name, dir);
+    g_string_erase(rest, 0, (gssize)MIN(strlen(name) + 1, rest->len));
+    const char *inside = g_str_has_prefix(path, root)       ? path + strlen(root)
+                         : g_str_equal(path, history->root) ? ""
+                                                            : NULL;
+    g_auto(QfsVersion) file =
+        qfs_version_find(inside != NULL ? top : -1, inside != NULL ? inside : "");
+    char target[PATH_MAX + 1] = "";
+    const gboolean is_link =
+                       file.error == 0 && qfs_version_readlink(&file, target, PATH_MAX - 1) > 0,
+                   ends = rest->len == 0 || (inside != NULL && !S_ISDIR(file.st.st_mode));
+    if (inside != NULL && (is_link || ends))
+      g_hash_table_add(keys, g_strdup(inside));
+    if (ends && !is_link)
+      return;
+    if (is_link)
+      g_string_prepend(g_string_prepend_c(rest, '/'), target);
+    links += (guint)is_link;
+    if (!is_link || target[0] == '/') {
+      g_free(dir);
+      dir = g_strdup(is_link ? "/" : path);
+    }
+  }
+}
+
+/* Returns the first readable snapshot after `snapshot`, or else the present. */
+static CliState state_after(const CliHistory *history, const CliState *snapshot) {
+  json_t *snapshots = json_object_get(history->status, "snapshots");
   for (guint i = 0; i < qfs_json_length(snapshots); i++) {
     json_t *next = json_array_get(snapshots, i);
-    if (cli_number(next, "id") > cli_number(snapshot, "id") &&
+    if ((guint64)cli_number(next, "id") > snapshot->id &&
         !json_is_true(json_object_get(next, "damaged")))
-      return next;
+      return cli_state_of_snapshot(next);
   }
-  return NULL;
+  return *CLI_NOW;
 }
 
-int qfs_snapshot_at_check(const CliHistory *history, const char *given, const char *snapshot,
-                          gint64 now_us) {
-  const gint64 now_s = now_us / G_USEC_PER_SEC;
-  g_autofree char *age = g_strconcat(*given == '-' ? "" : "-", given, NULL);
-  gint64 time_s;
-  const gboolean is_age = qfs_snapshot_time_parse(age, now_s, &time_s);
-  if (g_str_equal(given, snapshot) || !(is_age || qfs_snapshot_time_parse(given, now_s, &time_s)))
+int cli_state_check_snapshot(const CliHistory *history, CliWhen when, const CliState *snapshot) {
+  json_t *listed = cli_history_snapshot(history->status, snapshot->name);
+  if (listed != NULL && when.time_s <= snapshot->time_s + cli_number(listed, "current_for_s"))
     return CLI_OK;
-  g_autoptr(json_t) store = cli_history_status(history);
-  json_t *before = store != NULL ? cli_history_snapshot(store, snapshot) : NULL;
-  if (before == NULL)
-    return store != NULL ? cli_history_fail(history, snapshot, ESTALE) : CLI_FAILED;
-  if (time_s <= cli_history_time(before) + cli_number(before, "current_for_s"))
-    return CLI_OK;
-  json_t *after = snapshot_after(store, before);
-  g_auto(CliFd) from = cli_history_open(history, snapshot),
-                to = cli_history_open(history, after != NULL ? cli_history_when(after) : NULL);
+  const CliState next = state_after(history, snapshot);
+  g_auto(CliFd) from = cli_state_open(history, snapshot), to = cli_state_open(history, &next);
   if (from < 0 || to < 0)
-    return cli_history_fail(history, snapshot, ESTALE);
+    return cli_history_fail(history, snapshot->name, ESTALE);
+  g_autoptr(GHashTable) followed = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL),
+                        unchanged = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  if (history->keys == NULL)
+    g_hash_table_add(followed, g_strdup(history->key));
+  for (char **key = history->keys; key != NULL && *key != NULL; key++)
+    add_followed(history, from, *key, followed);
+  g_autofree char **keys = (char **)g_hash_table_get_keys_as_array(followed, NULL);
+  CliHistory all = *history;
+  all.keys = keys;
   int status;
   g_autoptr(GArray) changes =
-      qfs_diff(history, (QfsDiffState){(guint64)cli_number(before, "id"), from},
-               (QfsDiffState){after != NULL ? (guint64)cli_number(after, "id") : 0, to}, &status);
-  g_autoptr(QfsDeleted) top =
-      status == CLI_OK ? qfs_deleted_load(history, QFS_LOAD_DIRECTORIES) : NULL;
-  g_autoptr(GHashTable) unchanged = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  const gint64 start_ns = time_s * NS_PER_S + (is_age ? now_us % G_USEC_PER_SEC * 1000 : 0);
+      qfs_diff(&all, (QfsDiffState){snapshot->id, from}, (QfsDiffState){next.id, to}, &status);
+  const gboolean is_age = when.form == CLI_WHEN_AGE;
+  const gint64 start_ns =
+      when.time_s * NS_PER_S + (is_age ? history->began_us % G_USEC_PER_SEC * 1000 : 0);
   Inquiry inquiry = {.history = history,
                      .snapshot = from,
                      .next = to,
                      .start_ns = start_ns,
                      .end_ns = start_ns + (is_age ? 0 : NS_PER_S),
-                     .next_s = after != NULL ? cli_history_time(after) : G_MAXINT64,
+                     .next_s = next.kind != CLI_STATE_NOW ? next.time_s : G_MAXINT64,
                      .unchanged = unchanged};
-  return top != NULL && trash_agrees(&inquiry, top) && are_all_later(&inquiry, changes) &&
-                 directories_agree(&inquiry, top, changes)
-             ? CLI_OK
-             : ask(history, given, before, after);
-}
-
-static int check_now(const CliHistory *history, const char *given, const char *snapshot) {
-  return qfs_snapshot_at_check(history, given, snapshot, g_get_real_time());
-}
-
-int qfs_snapshot_at_resolve(const CliHistory *history, char **when) {
-  return cli_history_resolve_if(history, when, check_now);
+  if (status == CLI_OK && all_came_later(&inquiry, keys, changes))
+    return CLI_OK;
+  g_auto(CliOffers) offers = cli_offers_new();
+  if (next.kind != CLI_STATE_NOW)
+    cli_offer(&offers, history, next.name, next.time_s, "the next snapshot");
+  cli_offer(&offers, history, snapshot->name, snapshot->time_s, "the last snapshot before");
+  return cli_offers_fail(
+      &offers, history,
+      "no snapshot shows its state at %s; nothing was changed; choose one of the nearest:",
+      when.text);
 }
