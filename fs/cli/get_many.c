@@ -6,7 +6,7 @@
  * exit status, then fails on a truncated dump too.
  */
 #include "fs/cli/get_many.h"
-#include "fs/cli/history/timeline.h"
+#include "fs/cli/history/when/when.h"
 #include "fs/util/shell.h"
 
 #include <errno.h>

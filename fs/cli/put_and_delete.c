@@ -1,6 +1,6 @@
 /* put_and_delete.c - the commands `quorumfs put` and `quorumfs delete`, which change one key. */
 #include "cluster/hybrid_clock.h"
-#include "fs/cli/history/history.h"
+#include "fs/cli/history/common/history.h"
 #include "fs/cli/lock/own_locks.h"
 #include "fs/cli/txn/batch.h"
 #include "fs/util/shell.h"

@@ -1,0 +1,196 @@
+/* renames.c - finds the files and directories that a rollback can rename. See renames.h. */
+#include "fs/cli/history/rollback/renames.h"
+#include "storage/os/process.h"
+
+#include <string.h>
+#include <unistd.h>
+
+/* Records that `key` belongs to `partner`, and returns FALSE if it belongs to another number. */
+static gboolean pair(GHashTable *partners, guint64 *key, guint64 *partner) {
+  const guint64 *known = g_hash_table_lookup(partners, key);
+  if (known == NULL)
+    g_hash_table_insert(partners, key, partner);
+  return known == NULL || *known == *partner;
+}
+
+void qfs_rollback_plan_hard_links(const GPtrArray *steps) {
+  g_autoptr(GHashTable) live_of = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) old_of = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) changed = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    if (step->old.ino != 0 && (step->old.is_linked || step->live.is_linked) &&
+        (step->kind != QFS_STEP_KEEP || !pair(live_of, &step->old.ino, &step->live.ino) ||
+         !pair(old_of, &step->live.ino, &step->old.ino)))
+      g_hash_table_add(changed, &step->old.ino);
+  }
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    if (step->kind == QFS_STEP_KEEP && g_hash_table_contains(changed, &step->old.ino))
+      step->kind = QFS_STEP_CHANGE;
+  }
+}
+
+void qfs_rollback_find_renames(const GPtrArray *steps) {
+  g_autoptr(GHashTable) wanted = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (guint i = steps->len; i-- > 0;) {
+    QfsStep *step = steps->pdata[i];
+    if ((step->kind == QFS_STEP_ADD || step->kind == QFS_STEP_CHANGE) && !step->reuses &&
+        step->old.file != 0 && step->old.file != step->live.file)
+      g_hash_table_replace(wanted, &step->old.file, step);
+  }
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i], *rename_out = g_hash_table_lookup(wanted, &step->live.file);
+    if ((step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_CHANGE) && !step->reuses &&
+        rename_out != NULL && rename_out->is_directory == step->is_directory)
+      step->rename_out = rename_out;
+  }
+}
+
+/* Returns TRUE if renaming the directory that `removal` removes takes none of its files to a path
+ * where it neither was nor belongs. */
+static gboolean moves_as_a_whole(const QfsRollback *rollback, const QfsStep *removal) {
+  const QfsStep *addition = removal->rename_out;
+  for (guint i = removal->next_entry; i < removal->index; i++) {
+    const QfsStep *step = rollback->steps->pdata[i];
+    g_autofree char *key = g_strconcat(addition->key, step->key + strlen(removal->key), NULL);
+    if (step->rename_out == NULL || g_str_equal(step->rename_out->key, key))
+      continue;
+    g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key); /* It may be another link. */
+    if (qfs_version_identity(&old).file != step->live.file)
+      return FALSE;
+  }
+  return removal->contested == 0 && addition->contested == 0;
+}
+
+/* A file is renamed by its name, so a user who may change its directory can slip in another one. Returns
+ * TRUE if every such user may also change the directory of `destination`. */
+static gboolean may_move(const QfsRollback *rollback, const QfsStep *rename_source,
+                         const QfsStep *destination) {
+  g_autofree char *source = g_path_get_dirname(rename_source->live_key),
+                  *origin = g_path_get_dirname(rename_source->key),
+                  *target = g_path_get_dirname(destination->key);
+  if (strcmp(origin, target) == 0)
+    return TRUE;
+  g_auto(QfsVersion) from = qfs_version_find(rollback->live, source),
+                     to = qfs_rollback_find_old(rollback, target);
+  const uid_t owner = from.st.st_uid;
+  return from.error == 0 && to.error == 0 &&
+         (owner == 0 || qfs_is_same_user(owner, geteuid()) ||
+          qfs_is_same_user(owner, to.st.st_uid)) &&
+         ((from.st.st_mode & (S_IWGRP | S_IWOTH)) == 0 || qfs_directory_grants_no_more(&from, &to));
+}
+
+gboolean qfs_rollback_find_renamed_directories(const QfsRollback *rollback, GHashTable *renamed,
+                                               GHashTable *vacated) {
+  const GPtrArray *steps = rollback->steps;
+  for (guint i = steps->len; i-- > 0;) {
+    const QfsStep *step = steps->pdata[i];
+    if (!step->is_directory || step->rename_out == NULL ||
+        g_hash_table_contains(renamed, step->rename_out->key) ||
+        !moves_as_a_whole(rollback, step) || !may_move(rollback, step, step->rename_out))
+      continue;
+    g_hash_table_insert(renamed, g_strdup(step->rename_out->key), g_strdup(step->key));
+    g_hash_table_add(vacated, g_strdup(step->key));
+    i = step->next_entry;
+  }
+  return g_hash_table_size(renamed) > 0;
+}
+
+/* The steps at the names of one file, in the order of their paths. Most files have one name. */
+typedef struct {
+  GPtrArray *missing; /* Only the old tree has the file there. */
+  GPtrArray *surplus; /* Only the live tree has it there. */
+  GPtrArray *common;
+} Names;
+
+static void names_free(gpointer data) {
+  Names *names = data;
+  g_ptr_array_unref(names->missing);
+  g_ptr_array_unref(names->surplus);
+  g_ptr_array_unref(names->common);
+  g_free(names);
+}
+
+/* Returns TRUE if the file can return to all its missing names from the first of its surplus names. */
+static gboolean may_rename(const QfsRollback *rollback, const Names *names, gboolean *out_as_is) {
+  const QfsStep *to = names->missing->pdata[0], *from = names->surplus->pdata[0];
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, to->key),
+                     live = qfs_version_find(rollback->live, from->live_key);
+  *out_as_is = !qfs_rollback_may_reuse(&old, &live);
+  /* A new link outside the tree would keep the file accessible after it has returned. */
+  if (old.error != 0 || live.error != 0 || !qfs_same_time(live.st.st_ctim, from->live.ctime) ||
+      names->missing->len > names->surplus->len ||
+      live.st.st_nlink + names->missing->len > old.st.st_nlink + names->surplus->len ||
+      qfs_version_compare(&old, &live) > (*out_as_is ? QFS_NOTHING_DIFFERS : QFS_ATTRIBUTES_DIFFER))
+    return FALSE;
+  for (guint i = 0; i < names->common->len; i++)
+    if (((QfsStep *)names->common->pdata[i])->leader != NULL)
+      return FALSE;
+  for (guint i = 0; i < names->surplus->len; i++) {
+    from = names->surplus->pdata[i];
+    to = i < names->missing->len ? names->missing->pdata[i] : NULL;
+    /* A contested file may be parked outside its directory, for which its mode must be narrowed. */
+    if (from->rename_out == NULL || from->leader != NULL || (*out_as_is && from->contested != 0) ||
+        (to != NULL && (to->reuses || to->leader != NULL || !may_move(rollback, from, to))))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static void rename_file(const Names *names, gboolean as_is) {
+  for (guint i = 0; i < names->missing->len; i++) {
+    QfsStep *to = names->missing->pdata[i], *from = names->surplus->pdata[i];
+    to->kind = QFS_STEP_RENAME;
+    to->reuses = TRUE;
+    to->moves_as_is = as_is;
+    to->from = g_strdup(from->key);
+    to->rename_source = from;
+    from->rename_out = to;
+    if (from->kind == QFS_STEP_REMOVE)
+      from->kind = QFS_STEP_KEEP;
+  }
+  for (guint i = 0; i < names->common->len; i++) {
+    QfsStep *step = names->common->pdata[i];
+    step->kind = QFS_STEP_KEEP;
+    step->rename_out = NULL;
+  }
+}
+
+void qfs_rollback_plan_renames(const QfsRollback *rollback) {
+  const GPtrArray *steps = rollback->steps;
+  g_autoptr(GHashTable) files = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GPtrArray) all = g_ptr_array_new_with_free_func(names_free);
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    if (step->is_directory)
+      step->rename_out = NULL;
+    if (step->rename_out == NULL || g_hash_table_contains(files, &step->live.file))
+      continue;
+    const Names names = {g_ptr_array_new(), g_ptr_array_new(), g_ptr_array_new()};
+    g_ptr_array_add(all, g_memdup2(&names, sizeof names));
+    g_hash_table_insert(files, &step->live.file, all->pdata[all->len - 1]);
+  }
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    const Names *old = g_hash_table_lookup(files, &step->old.file),
+                *live = g_hash_table_lookup(files, &step->live.file);
+    if (old != NULL)
+      g_ptr_array_add(old == live ? old->common : old->missing, step);
+    if (live != NULL && live != old)
+      g_ptr_array_add(live->surplus, step);
+  }
+  for (guint i = 0; i < all->len; i++) {
+    const Names *names = all->pdata[i];
+    gboolean as_is;
+    if (names->surplus->len > 0 && may_rename(rollback, names, &as_is))
+      rename_file(names, as_is);
+  }
+  /* Only a regular file has data to wait for, and a mode that protects it while it is parked. */
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    if (step->rename_out != NULL && step->rename_out->rename_source != step &&
+        !S_ISREG(step->live.type))
+      step->rename_out = NULL;
+  }
+}

@@ -1,0 +1,199 @@
+/* save.c - copies what the steps of a rollback will read out of revisions of etcd. See rollback.h.
+ *
+ * The attributes are kept in memory, and the data in one file without a name, the spool. Copies in the store
+ * would be seen by watchers, fill its trash, and could make etcd compact the very revision that they come from.
+ */
+#include "fs/cli/history/common/copy_file.h"
+#include "fs/cli/history/rollback/rollback.h"
+#include "storage/record/hash.h"
+
+#include <linux/limits.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+/* Up to this size the spool is in memory, so that the usual secrets never reach a local disk. */
+#define SPOOL_IN_MEMORY_BYTES (64 << 20)
+/* A sparse file is aligned, so that its holes are holes of the spool. */
+#define SPOOL_ALIGNMENT (64 << 10)
+
+typedef struct {
+  GHashTable *files; /* Maps a path to its QfsSavedFile. */
+  int top;
+} Tree;
+
+typedef struct {
+  QfsRollback *rollback;
+  off_t spool_end;
+} Saver;
+
+static void saved_file_free(gpointer data) {
+  QfsSavedFile *file = data;
+  g_bytes_unref(file->xattr_names);
+  g_clear_pointer(&file->xattr_values, g_ptr_array_unref);
+  g_free(file->target);
+  g_free(file);
+}
+
+static int save_xattrs(const QfsVersion *version, QfsSavedFile *file) {
+  g_autofree char *names = g_malloc(XATTR_LIST_MAX), *value = g_malloc(XATTR_SIZE_MAX);
+  const gssize len = qfs_version_listxattr(version, names, XATTR_LIST_MAX);
+  if (len < 0)
+    return errno;
+  file->xattr_names = g_bytes_new(names, (gsize)len);
+  file->xattr_values = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
+  for (const char *name = names; name < names + len; name += strlen(name) + 1) {
+    const gssize size = qfs_version_getxattr(version, name, value, XATTR_SIZE_MAX);
+    if (size < 0)
+      return errno;
+    g_ptr_array_add(file->xattr_values, g_bytes_new(value, (gsize)size));
+  }
+  return 0;
+}
+
+static int save_target(const QfsVersion *version, QfsSavedFile *file) {
+  char target[PATH_MAX + 1] = "";
+  if (qfs_version_readlink(version, target, sizeof target - 1) < 0)
+    return errno;
+  file->target = g_strdup(target);
+  return 0;
+}
+
+static int save_data(Saver *saver, const QfsVersion *version, QfsSavedFile *file) {
+  if (version->st.st_blocks * 512 < version->st.st_size)
+    saver->spool_end += -saver->spool_end & (SPOOL_ALIGNMENT - 1);
+  file->spool = saver->rollback->spool;
+  file->offset = saver->spool_end;
+  saver->spool_end += version->st.st_size;
+  return qfs_copy_data(version, file->spool, file->offset);
+}
+
+/* Saves the file `key` if the tree has it, unless that has been done. */
+static int save(Saver *saver, Tree tree, const char *key, gboolean with_data) {
+  QfsSavedFile *file = g_hash_table_lookup(tree.files, key);
+  if (file != NULL && (!with_data || file->spool >= 0))
+    return 0;
+  g_auto(QfsVersion) version = qfs_version_find(tree.top, key);
+  int error = version.error;
+  if (error == ENOENT)
+    return 0;
+  if (error == 0) {
+    file = g_new(QfsSavedFile, 1);
+    *file =
+        (QfsSavedFile){.st = version.st, .identity = qfs_version_identity(&version), .spool = -1};
+    g_hash_table_insert(tree.files, g_strdup(key), file);
+    error = save_xattrs(&version, file);
+  }
+  if (error == 0 && S_ISLNK(version.st.st_mode))
+    error = save_target(&version, file);
+  if (error == 0 && with_data && S_ISREG(version.st.st_mode))
+    error = save_data(saver, &version, file);
+  return error;
+}
+
+/* Saves the attributes of everything below the directory `top`, which has been saved. */
+static int save_below(Saver *saver, Tree tree, const char *top) {
+  g_autoptr(GPtrArray) pending = g_ptr_array_new_with_free_func(g_free);
+  g_ptr_array_add(pending, g_strdup(top));
+  while (pending->len > 0) {
+    g_autofree char *key = g_ptr_array_steal_index(pending, pending->len - 1);
+    const int error = save(saver, tree, key, FALSE);
+    const QfsSavedFile *file = g_hash_table_lookup(tree.files, key);
+    if (error != 0)
+      return error;
+    if (file == NULL || !S_ISDIR(file->st.st_mode))
+      continue;
+    g_auto(CliFd) dir = cli_open_below(tree.top, key, CLI_OPEN_DIRECTORY);
+    g_autoptr(GPtrArray) names = dir >= 0 ? cli_list_names(dir) : NULL;
+    if (names == NULL)
+      return errno;
+    for (guint i = 0; i < names->len; i++)
+      g_ptr_array_add(pending, g_build_filename(key, names->pdata[i], NULL));
+  }
+  return 0;
+}
+
+/* A file that is reused is compared again only if an earlier step may have changed its ctime, by moving
+ * it or another of its names. */
+static gboolean reads_old_data(const QfsStep *step) {
+  return step->kind == QFS_STEP_RENAME
+             ? step->parking != NULL || step->from == NULL || step->rename_source->live.is_linked
+             : step->kind >= QFS_STEP_ADD && !step->reuses;
+}
+
+/* Likewise, a file that is discarded is compared if it was parked, or if another of its names may go first. */
+static gboolean reads_live_data(const QfsStep *step) {
+  return step->kind == QFS_STEP_DROP || (step->kind >= QFS_STEP_ADD && step->live.is_linked);
+}
+
+/* A directory is searched for newer files before it is opened to more users. */
+static gboolean may_open_directory(const QfsStep *step) {
+  return step->is_directory && (step->kind == QFS_STEP_CHANGE || step->kind == QFS_STEP_RENAME);
+}
+
+static int save_source(Saver *saver, const QfsStep *step) {
+  const Tree old = {saver->rollback->saved_old, saver->rollback->old};
+  int error = save(saver, old, step->key, reads_old_data(step));
+  if (error == 0 && step->database != NULL)
+    error = save(saver, old, step->database, TRUE);
+  return error == 0 && may_open_directory(step) ? save_below(saver, old, step->key) : error;
+}
+
+static int open_spool(const QfsRollback *rollback) {
+  guint64 bytes = 0;
+  for (guint i = 0; i < rollback->steps->len; i++) {
+    const QfsStep *step = rollback->steps->pdata[i];
+    bytes += (rollback->nodes == NULL && reads_old_data(step) ? step->old.bytes : 0) +
+             (reads_live_data(step) ? step->live.bytes : 0);
+  }
+  return bytes <= SPOOL_IN_MEMORY_BYTES
+             ? memfd_create("quorumfs-restore", MFD_CLOEXEC)
+             : open(g_get_tmp_dir(), O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
+}
+
+static GHashTable *saved_files_new(void) {
+  return g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, saved_file_free);
+}
+
+int qfs_rollback_save(QfsRollback *rollback, int backup) {
+  if ((rollback->spool = open_spool(rollback)) < 0)
+    return errno;
+  rollback->saved_live = saved_files_new();
+  if (rollback->nodes == NULL)
+    rollback->saved_old = saved_files_new();
+  Saver saver = {rollback, 0};
+  for (guint i = 0; i < rollback->steps->len; i++) {
+    const QfsStep *step = rollback->steps->pdata[i];
+    cli_progress_set(i, rollback->steps->len);
+    int error = rollback->saved_old != NULL ? save_source(&saver, step) : 0;
+    if (error == 0 && reads_live_data(step))
+      error = save(&saver, (Tree){rollback->saved_live, backup}, step->live_key, TRUE);
+    if (error != 0) {
+      rollback->failed_key = error != ENOSPC ? g_strdup(step->key) : NULL;
+      return error;
+    }
+  }
+  return 0;
+}
+
+int qfs_rollback_check_data(QfsRollback *rollback) {
+  for (guint i = 0; i < rollback->steps->len && rollback->nodes == NULL; i++) {
+    const QfsStep *step = rollback->steps->pdata[i];
+    if (!reads_old_data(step) || step->old.bytes == 0)
+      continue;
+    cli_progress_set(i, rollback->steps->len);
+    g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
+    const int error = old.error != 0 ? old.error : qfs_copy_data(&old, -1, 0);
+    if (error != 0 && error != ENOENT) {
+      rollback->failed_key = g_strdup(step->key);
+      return error;
+    }
+  }
+  return 0;
+}
+
+QfsVersion qfs_rollback_find_saved(GHashTable *files, const char *key) {
+  const QfsSavedFile *file = g_hash_table_lookup(files, key);
+  return file != NULL ? (QfsVersion){.fd = -1, .st = file->st, .saved = file}
+                      : (QfsVersion){.fd = -1, .error = ENOENT};
+}
