@@ -26,7 +26,8 @@ check_forms "read-only" "$table"
 cd / && unmount_store && mount_store snapshot_interval=1h && cd "$mnt" || exit 1
 
 values() { answer 'map(.value // empty) | join("")' get --at "$@" | xargs; }
-mkdir .quorumfs/snapshots/two && next_second && echo 2 >>deep/sub/f && echo 4 >app/a && ln -sfn v2 current && ln -s v1 new
+mkdir .quorumfs/snapshots/two && next_second && echo 2 >>deep/sub/f && echo 4 >app/a
+ln -sfn v2 current && ln -s v1 new
 time=$(quiet_time)
 is "$(values "$time" quiet/f to-quiet/f v1/f)" "1 1 1" "changes to other keys do not make get ask"
 is "$(values "$time" -r quiet)" "1 ../to-app/a" "nor does the target of a link inside a tree"

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154
 # when.sh - gives every form of WHEN to every command that takes one. Run it in a directory of the store.
 #
 # The key app/a has had the values 1, 2 and 3. A cell of a table is the value that the command has read or would
@@ -35,6 +35,8 @@ row() {
   answer empty undelete --at "$1" --into "$into" app/a && cat "$into/a" 2>/dev/null
 }
 
+list_versions() { q log --json app/a | jq -c '[.versions[] | del(.at, .source)]' && q undelete --list --json app; }
+
 # prepare_forms MARK: makes the history. The command MARK prints the name of the present state.
 prepare_forms() {
   declare -gA forms=([previous]=previous [now]=now [age]=0s [future]=2999-01-01 [unknown]=nonsense [path]=../x)
@@ -42,7 +44,7 @@ prepare_forms() {
     echo 2 >app/a && forms[gap]=$(quiet_time) && echo 3 >app/a || return 1
   forms[local]=$(date -d "${forms[time]}" +%FT%T)
   forms[entry]=$(q log --json app/a | jq -r '[.versions[] | select(.source == "trash")][0].at')
-  "$1" >/dev/null && lists=$(q log --json app/a | jq -c '[.versions[] | del(.at, .source)]' && q undelete --list --json app)
+  "$1" >/dev/null && lists=$(list_versions)
 }
 
 # check_forms MOUNT TABLE: checks each line of TABLE, which has a form and the cells of its row.
@@ -51,6 +53,5 @@ check_forms() {
   while read -r form cells; do
     is "$(row "${forms[$form]}" </dev/null | xargs)" "$(xargs <<<"$cells")" "$1: $form"
   done < <(tail -n +2 <<<"$2")
-  is "$(q log --json app/a | jq -c '[.versions[] | del(.at, .source)]' && q undelete --list --json app)" "$lists" \
-    "$1: log and undelete --list show the same versions"
+  is "$(list_versions)" "$lists" "$1: log and undelete --list show the same versions"
 }
