@@ -573,6 +573,24 @@ void sim_snapshots_check(Sim *sim, const char *when) {
   check_trash(sim);
 }
 
+/* Returns TRUE if only an expiry mark remains. That outlasts the last deletion by QFS_REMOVAL_PAUSE_S and one
+ * sweep, because the removal might go on. */
+static gboolean check_no_history(Sim *sim, gboolean allows_mark) {
+  gboolean has_mark = FALSE;
+  for (guint i = 1; i <= sim->nodes_n; i++) {
+    g_autoptr(GPtrArray) records = sim_disk_historical_records(&sim->disk[i]);
+    for (guint k = 0; k < records->len; k++) {
+      const QfsRecord *record = records->pdata[k];
+      const gboolean remains = qfs_key_is_history(record->key) && qfs_record_exists(record);
+      has_mark |= remains;
+      SIM_CHECK(sim, !remains || (allows_mark && qfs_is_expiry_mark(record)),
+                "node %u still has the historical version %s although no snapshot remains", i,
+                record->key);
+    }
+  }
+  return has_mark;
+}
+
 void sim_snapshots_delete_all(Sim *sim) {
   if (sim->snapshots == NULL)
     return;
@@ -588,13 +606,8 @@ void sim_snapshots_delete_all(Sim *sim) {
                 QFS_OK,
             "deleting the automatic snapshots failed");
   sim_run_for(sim, 10 * SIM_SECOND);
-  for (guint i = 1; i <= sim->nodes_n; i++) {
-    g_autoptr(GPtrArray) records = sim_disk_historical_records(&sim->disk[i]);
-    for (guint k = 0; k < records->len; k++) {
-      const QfsRecord *record = records->pdata[k];
-      SIM_CHECK(sim, !qfs_key_is_history(record->key) || !qfs_record_exists(record),
-                "node %u still has the historical version %s although no snapshot remains", i,
-                record->key);
-    }
+  if (check_no_history(sim, TRUE)) {
+    sim_run_for(sim, QFS_REMOVAL_PAUSE_S * SIM_SECOND);
+    check_no_history(sim, FALSE);
   }
 }
