@@ -5,7 +5,7 @@ preload clockjump.so QFS_CLOCK="$work/clock"
 clock() { printf '%-31s\n' "$1" | dd of="$work/clock" bs=32 conv=notrunc status=none; }
 clock 0
 mount_store snapshot_interval=1h || exit 1
-at=$mnt/.quorumfs/at
+export at=$mnt/.quorumfs/at
 
 # ---- times after the newest snapshot ----
 echo old >"$mnt/f" && mkdir "$mnt/.quorumfs/snapshots/first" && clock 100 || exit 1
@@ -33,12 +33,57 @@ moment=$("$QUORUMFS" undelete --list --json "$mnt/d/g" | jq -r '.entries[0].at')
 fails_with 1 "d/f: an earlier file" "undelete reports a displaced version" "$QUORUMFS" undelete "$mnt/d" --at "$moment"
 is "$(ls "$mnt/d")" g "and does not return a later one"
 
+in_directory() { # NAME BEFORE AFTER: runs the commands around a moment, and returns the directory to it.
+  mkdir "$mnt/$1" && cd "$mnt/$1" && echo 0 >f && echo g >g && eval "$2" && rm g && eval "$3" && cd / || exit 1
+  "$QUORUMFS" gc -q "$mnt"
+  "$QUORUMFS" undelete -q "$mnt/$1" --at "$("$QUORUMFS" undelete --list --json "$mnt/$1/g" | jq -r '.entries[0].at')" 2>/dev/null
+  echo "$? $(cd "$mnt/$1" && grep -r . | sort | xargs)"
+}
+later() { clock $((400 + $1 * 100)); }
+is "$(in_directory chmod 'sed -i s/0/1/ f && sed -i s/1/2/ f' 'chmod 600 f && rm f')" "0 f:2 g:g" \
+  "earlier saves do not make a file count as displaced"
+is "$(in_directory new : 'echo 1 >new && sed -i s/1/2/ new && rm new')" "0 f:0 g:g" "a file that came later is not missed"
+moves='for n in 1 2 3; do mv p$n f && echo more >>f && later $n; done; rm f'
+is "$(in_directory appended 'echo later | tee p1 p2 p3 >/dev/null' "$moves")" "1 g:g" "an append does not hide a later rename"
+removals='sed -i s/0/1/ f && for n in 4 5 6; do later $n && rm f && echo $n >f; done; rm f'
+is "$(in_directory removed : "$removals")" "1 g:g" "a file is reported if removed ones have displaced it"
+
+random_bytes 70000 >"$work/good" && random_bytes 70000 >"$work/bad" && "$QUORUMFS" put -q "$mnt/large" - <"$work/good" || exit 1
+for n in 7 8 9 10 11; do
+  "$QUORUMFS" put -q "$mnt/large" - <"$work/bad" && later $n && sleep 1.1 # A pause ends a series of replacements.
+done
+"$QUORUMFS" gc -q "$mnt"
+has_good() {
+  for when in $("$QUORUMFS" log --json "$mnt/large" | jq -r '.versions[].at'); do
+    "$QUORUMFS" get --at "$when" "$mnt/large" | cmp -s - "$work/good" && return
+  done
+  return 1
+}
+passes "repeated puts of one large value do not displace the previous one" has_good
+
 # ---- an idle store ----
 echo secret >"$mnt/secret" && holder=$(realpath -e "$at/-0s") && rm "$mnt/secret" && test -e "$at/-0s" || exit 1
 "$QUORUMFS" config -q "$mnt" history=2s
+export holder
 is_listed() { compgen -G "$at/*" | grep -qxF "$holder"; }
 passes "the snapshot with a deleted value expires without another change" within 50 not is_listed
 passes "so does its entry in the trash" within 50 not "$QUORUMFS" get --at previous "$mnt/secret"
 is "$(cat "$at"/*/f)" later "the newest snapshot stays"
+
+# Reading a snapshot would delay its expiry.
+is_forgotten() { ! is_listed && ! "$QUORUMFS" get --at previous "$mnt/secret" &>/dev/null; }
+delete_secret() { echo secret >"$mnt/secret" && holder=$(realpath -e "$at/-0s") && rm "$mnt/secret" && sync "$mnt"; }
+delete_secret || exit 1
+kill_daemon
+mount_store snapshot_interval=1s || exit 1
+passes "a value that was deleted just before a crash expires" within 50 is_forgotten
+
+"$QUORUMFS" config -q "$mnt" history=15s && delete_secret || exit 1
+for _ in {1..10}; do
+  unmount_store
+  mount_store && sleep 2
+  ! is_forgotten || break
+done
+passes "idle mounts add up" is_forgotten
 unmount_store
 finish

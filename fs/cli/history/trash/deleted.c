@@ -199,7 +199,7 @@ static void take_entry(const Listing *listing, const char *name, QfsRecord *entr
       (entries == child->replaced || (entries == child->entries && !child->was_directory))) {
     g_autoptr(GPtrArray) rivals = entries_in(entries, directory_of(entry));
     QfsRecord *surplus = qfs_trash_entry_take_surplus(rivals);
-    if (surplus != NULL && qfs_surplus_leaves_loss(surplus, name)) {
+    if (surplus != NULL && qfs_surplus_leaves_loss(surplus, name, rivals)) {
       g_ptr_array_add(child->losses, qfs_loss_new(surplus));
       g_ptr_array_sort(child->losses, by_until);
     }
@@ -490,21 +490,29 @@ static gboolean may_have_existed(const Selection *selection, const QfsRecord *lo
           (is_later(entry, loss) && qfs_trash_entry_time(loss) >= selection->time_ns));
 }
 
-/* A file that was renamed over leaves no loss when later ones displace it. Returns TRUE if `entry` may
- * have got its name after `time_ns`, when such a file had it. A rename sets the ctime but not the mtime. */
+/* A file that was renamed over may leave no loss when later ones displace it. Returns TRUE if `entry` may
+ * have got its name after `time_ns`, when such a file had it. A rename sets the ctime. */
 static gboolean may_follow_displaced(const QfsDeleted *node, const QfsRecord *entry,
                                      gint64 time_ns) {
   const QfsAttr *attr = &entry->attr;
-  if (is_directory(entry) || attr->ctime_ns <= time_ns ||
+  if (is_directory(entry) || node->entries->len < QFS_TRASH_PER_NAME || attr->ctime_ns <= time_ns ||
       MAX(attr->btime_ns, attr->ctime_ns) > qfs_trash_entry_time(entry))
     return FALSE;
-  if (attr->btime_ns > time_ns)
-    return TRUE;
   gboolean is_saved_by_rename = FALSE;
-  for (guint i = 0; i < node->entries->len; i++)
-    is_saved_by_rename |= qfs_deleted_was_renamed_over(node, i);
-  return is_saved_by_rename && node->entries->len >= QFS_TRASH_PER_NAME &&
-         attr->ctime_ns != attr->mtime_ns;
+  for (guint i = 0; i < node->entries->len; i++) {
+    if (!qfs_deleted_was_renamed_over(node, i))
+      continue;
+    const gint64 renamed_ns = qfs_trash_entry_time(node->entries->pdata[i]);
+    if (attr->btime_ns <= renamed_ns && renamed_ns <= time_ns)
+      return FALSE; /* It is the file of that rename. */
+    is_saved_by_rename = TRUE;
+  }
+  return is_saved_by_rename;
+}
+
+/* Returns TRUE if `entry` was created after `time_ns`. A birth after the deletion proves nothing. */
+static gboolean is_born_after(const QfsRecord *entry, gint64 time_ns) {
+  return entry->attr.btime_ns > time_ns && entry->attr.btime_ns <= qfs_trash_entry_time(entry);
 }
 
 /* Returns the entry to restore at `node`, or NULL, and notes if the trash may have lost it. */
@@ -523,6 +531,8 @@ static const QfsRecord *choose_entry(Selection *selection, QfsDeleted *node) {
     g_ptr_array_add(selection->result.lost, node);
     return NULL;
   }
+  if (first != NULL && entry != NULL && is_born_after(entry, selection->time_ns))
+    entry = NULL;
   for (guint i = 0; i < node->losses->len; i++) {
     const QfsRecord *loss = node->losses->pdata[i];
     const gboolean is_needed = first != NULL

@@ -8,8 +8,8 @@
  * is or was deleted. It is restored into another directory only if that protects it as well.
  *
  * A selection goes back to one restore point (restore_points.h): each name gets its oldest entry that existed then. A file
- * that replaced another by a rename counts as having always existed. If it may have come later, it stands
- * for a displaced file, and its name counts as lost. Replaced values are no part of a selection.
+ * that replaced another by a rename may have come later and displaced the wanted one. Its name then counts
+ * as lost. Replaced values are no part of a selection.
  * A returning directory brings only the entries that were deleted in it.
  *
  * The losses of a name count as its deletions. A range (storage/record/trash_entry.h) appears as a loss
