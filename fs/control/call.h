@@ -101,6 +101,11 @@ void control_change_free(ControlChange *change);
 void control_scan_run(ControlCall *call);
 void control_scan_free(ControlScan *scan);
 
+/* control.c and config.c, which serve the control files with the same code */
+void control_nodes_run(ControlCall *call);
+void control_node_run(ControlCall *call);
+void control_config_run(ControlCall *call);
+
 /* records.c */
 void control_records_find(ControlCall *call);
 void control_records_list(ControlCall *call);

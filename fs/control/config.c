@@ -1,4 +1,4 @@
-/* config.c - the file .quorumfs/config, which lists and changes the store's settings. */
+/* config.c - lists and changes the store's settings, for the file .quorumfs/config and the verb CONFIGURE. */
 #include "fs/control/control_private.h"
 
 #include "cluster/engine_status.h"
@@ -25,9 +25,10 @@ char *control_config_text(QfsControl *control) {
   return g_string_free(out, FALSE);
 }
 
-static int refuse(int error, const char *why) {
+static gboolean refuse(const ControlOrigin *origin, const char *why) {
   g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "cannot change the settings: %s", why);
-  return error;
+  control_answer(origin, EINVAL, why);
+  return FALSE;
 }
 
 void control_log_effects(const QfsEngineStatus *before, const QfsSettings *changes) {
@@ -39,72 +40,86 @@ void control_log_effects(const QfsEngineStatus *before, const QfsSettings *chang
     g_warning("%s", problem);
 }
 
-/* Returns 0 or an errno value. */
-static int parse_changes(QfsEngine *engine, GBytes *data, QfsSettings *out) {
+/* Returns FALSE after refusing the command. */
+static gboolean parse_changes(const ControlOrigin *origin, GBytes *data, QfsSettings *out) {
   gsize len;
   const char *bytes = g_bytes_get_data(data, &len);
   if (len == 0 || len > WRITE_BYTES_MAX || !g_utf8_validate_len(bytes, len, NULL))
-    return refuse(EINVAL, "expected at most 4 KiB of text in the form NAME=VALUE");
+    return refuse(origin, "expected at most 4 KiB of text in the form NAME=VALUE");
   g_autofree char *text = g_strndup(bytes, len);
   g_autoptr(GError) error = NULL;
   if (!qfs_options_parse_settings(out, text, &error) ||
-      !qfs_settings_check_engine(out, qfs_engine_is_multihost(engine), &error))
-    return refuse(EINVAL, error->message);
-  return 0;
+      !qfs_settings_check_engine(out, qfs_engine_is_multihost(origin->control->engine), &error))
+    return refuse(origin, error->message);
+  return TRUE;
 }
 
-/* Returns 0 or an errno value. */
-static int save_on_disks(QfsEngine *engine, const QfsSettings *changes, const char *list) {
+/* Logs the outcome and answers the command. `reason` explains an error. */
+static void finish(const ControlOrigin *origin, const QfsSettings *changes, int error,
+                   const char *reason) {
+  g_autofree char *list = qfs_settings_to_list(changes);
+  if (error == 0)
+    g_message("settings changed: %s", list);
+  else
+    g_warning("cannot save the settings %s: %s", list, reason);
+  control_answer(origin, error, reason);
+}
+
+static void save_on_disks(const ControlOrigin *origin, const QfsSettings *changes) {
+  QfsEngine *engine = origin->control->engine;
   g_autoptr(GError) error = NULL;
   QfsEngineStatus *before = qfs_engine_status(engine);
-  const gboolean is_saved = engine->ops->configure(engine, changes, TRUE, &error);
-  if (is_saved)
+  if (engine->ops->configure(engine, changes, TRUE, &error))
     control_log_effects(before, changes);
   qfs_engine_status_free(before);
-  if (!is_saved) {
-    g_warning("cannot save the settings %s: %s", list, error->message);
-    return g_error_matches(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_NO_SPACE) ? ENOSPC : EIO;
-  }
-  g_message("settings changed: %s", list);
-  return 0;
+  const gboolean is_full = g_error_matches(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_NO_SPACE);
+  g_autofree char *reason =
+      error == NULL ? NULL
+                    : g_strconcat("the daemon could not write store.conf: ", error->message,
+                                  is_full ? "; its disk is full; free some space, for example by "
+                                            "deleting the automatic snapshots with "
+                                            "'quorumfs gc --history MOUNTPOINT', and try again"
+                                          : "",
+                                  NULL);
+  finish(origin, changes, error == NULL ? 0 : is_full ? ENOSPC : EIO, reason);
 }
-
-typedef struct {
-  QfsEngine *engine;
-  char *list;
-  gsize written;
-  QfsControlWriteDone done;
-  gpointer user_data;
-} ConfigWrite;
 
 static void saved_in_etcd(QfsRequest *request, gpointer data) {
-  g_autofree ConfigWrite *write = data;
-  g_autofree char *list = write->list;
+  g_autofree ControlOrigin *origin = data;
+  const QfsSettings changes = *request->configure.changes;
   const QfsStatus status = request->status;
   qfs_request_free(request);
-  if (status == QFS_OK) {
-    g_message("settings changed: %s", list);
-  } else {
-    g_autofree char *reason = qfs_failure_describe(write->engine, status);
-    g_warning("cannot save the settings %s: %s", list, reason);
-  }
-  write->done(qfs_status_to_errno(status), status == QFS_OK ? write->written : 0, write->user_data);
+  g_autofree char *reason =
+      status != QFS_OK ? qfs_failure_describe(origin->control->engine, status) : NULL;
+  finish(origin, &changes, qfs_status_to_errno(status), reason);
 }
 
-void control_config_write(QfsControl *control, GBytes *data, const gint *is_interrupted,
-                          QfsControlWriteDone done, gpointer user_data) {
-  QfsEngine *engine = control->engine;
+static void preview(ControlCall *call, const QfsSettings *changes) {
+  QfsEngineStatus *status = qfs_engine_status(call->control->engine);
+  g_autofree char *problem = qfs_setting_effects_writes(status, changes),
+                  *loss = qfs_setting_effects_history(status, changes);
+  qfs_engine_status_free(status);
+  g_autoptr(GBytes) data = g_bytes_new(loss, loss != NULL ? strlen(loss) : 0);
+  control_call_reply(call, &(QfsRpcMessage){.sentence = problem, .data = data});
+}
+
+void control_config_write(const ControlOrigin *origin, GBytes *data) {
   QfsSettings changes = {0};
-  int error = parse_changes(engine, data, &changes);
-  g_autofree char *list = qfs_settings_to_list(&changes);
-  if (error == 0 && *list != '\0' && qfs_engine_is_multihost(engine)) {
-    ConfigWrite *write = g_new(ConfigWrite, 1);
-    *write = (ConfigWrite){engine, g_steal_pointer(&list), g_bytes_get_size(data), done, user_data};
-    control_submit(control, qfs_configure_request_new(&changes, saved_in_etcd, write),
-                   is_interrupted);
+  if (!parse_changes(origin, data, &changes))
     return;
-  }
-  if (error == 0 && *list != '\0')
-    error = save_on_disks(engine, &changes, list);
-  done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
+  g_autofree char *list = qfs_settings_to_list(&changes);
+  if (*list == '\0')
+    control_answer(origin, 0, NULL);
+  else if (origin->call != NULL && origin->call->request->configure.is_dry_run)
+    preview(origin->call, &changes);
+  else if (qfs_engine_is_multihost(origin->control->engine))
+    control_submit_for(origin, qfs_configure_request_new(&changes, saved_in_etcd, NULL));
+  else
+    save_on_disks(origin, &changes);
+}
+
+void control_config_run(ControlCall *call) {
+  const ControlOrigin origin = {
+      .control = call->control, .is_interrupted = call->is_interrupted, .call = call};
+  control_config_write(&origin, call->request->data);
 }

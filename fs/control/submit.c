@@ -30,6 +30,19 @@ void control_submit(QfsControl *control, QfsRequest *request, const gint *is_int
   request->done(request, request->user_data);
 }
 
+void control_submit_for(const ControlOrigin *origin, QfsRequest *request) {
+  request->user_data = g_memdup2(origin, sizeof *origin);
+  control_submit(origin->control, request, origin->is_interrupted);
+}
+
+void control_answer(const ControlOrigin *origin, int error, const char *sentence) {
+  if (origin->call != NULL)
+    control_call_reply(origin->call,
+                       &(QfsRpcMessage){.error = (guint32)error, .sentence = (char *)sentence});
+  else
+    origin->done(error, error == 0 ? origin->written : 0, origin->user_data);
+}
+
 void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key, const char *path) {
   *sent = (ControlSent){.link.data = sent, .key = key, .path = path};
   g_mutex_lock(&control->sent_lock);

@@ -24,5 +24,8 @@ const ControlVerb control_verbs[QFS_VERBS] = {
   [QFS_VERB_SYNC]     = {FALSE, TRUE,   SMALL, CONTROL_FIRST_NOTHING,      control_records_sync, NULL},
   [QFS_VERB_CHANGES]  = {FALSE, FALSE,  SMALL, CONTROL_FIRST_CHANGES,      control_records_changes, NULL},
   [QFS_VERB_SET_UNDO] = {FALSE, TRUE,   SMALL, CONTROL_FIRST_NOTHING,      control_records_set_undo, NULL},
+  [QFS_VERB_NODES]    = {TRUE,  FALSE,  SMALL, CONTROL_FIRST_NOTHING,      control_nodes_run, NULL},
+  [QFS_VERB_NODE]     = {FALSE, TRUE,   SMALL, CONTROL_FIRST_NOTHING,      control_node_run, NULL},
+  [QFS_VERB_CONFIGURE] = {FALSE, TRUE,  SMALL, CONTROL_FIRST_NOTHING,      control_config_run, NULL},
 };
 // clang-format on

@@ -221,29 +221,40 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
                                         corrupt == 1 ? "" : "s");
 }
 
-QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
-  guint node = peer->index;
-  if (peer->evicted && peer->goal != GOAL_UP)
+static gboolean stays_evicted(const QfsPeer *peer) {
+  return peer->evicted && peer->goal != GOAL_UP;
+}
+
+QfsStatus qfs_evict_check(const QfsCoordinator *c, const QfsPeer *peer, gboolean only_redundant,
+                          char **out_sentence) {
+  const guint node = peer->index;
+  if (stays_evicted(peer))
     return QFS_OK;
   if (qfs_evict_is_in_use(c, peer)) {
-    qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u cannot be evicted while it is in use; 'quorumfs status' shows its state",
-            node);
+    *out_sentence = g_strdup_printf(
+        "node %u cannot be evicted while it is in use; 'quorumfs status' shows its state", node);
     return QFS_BUSY;
   }
   if (is_last(c, node)) {
-    qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u cannot be evicted because no other node with data is up", node);
+    *out_sentence =
+        g_strdup_printf("node %u cannot be evicted because no other node with data is up", node);
     return QFS_INVALID;
   }
-  g_autofree char *loss = only_redundant ? qfs_eviction_loss(c, peer) : NULL;
-  if (loss != NULL) {
-    qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u was not evicted, because that may discard %s; bring the node back, or see "
-            "'quorumfs status'",
-            node, loss);
+  g_autofree char *loss = qfs_eviction_loss(c, peer);
+  if (loss != NULL && only_redundant) {
+    *out_sentence = g_strdup_printf("node %u was not evicted, because that may discard %s; bring "
+                                    "the node back, or see 'quorumfs status'",
+                                    node, loss);
     return QFS_BUSY;
   }
+  *out_sentence = g_steal_pointer(&loss);
+  return QFS_OK;
+}
+
+void qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
+  const guint node = peer->index;
+  if (stays_evicted(peer))
+    return;
   mark_evicted(peer);
   c->losses_reported &= ~QFS_NODE_BIT(node);
   qfs_log(c, G_LOG_LEVEL_WARNING,
@@ -261,7 +272,6 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   c->work->recovery.must_repeat = c->work->recovery.must_repeat ||
                                   (qfs_has_started(c) && was_blocked && !qfs_has_blocked_keys(c));
   qfs_view_recheck_later(c);
-  return QFS_OK;
 }
 
 /* Returns TRUE once the evicted node is closed, no recovery or check of the view is pending, and

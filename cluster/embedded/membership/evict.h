@@ -17,10 +17,14 @@ void qfs_evict_note_view(QfsCoordinator *c);
 void qfs_evict_out_of_sync(QfsCoordinator *c);
 /* Returns TRUE if no eviction is still waiting to be recorded in the cluster view. */
 gboolean qfs_evictions_are_recorded(const QfsCoordinator *c);
-/* Evicts a node. After QFS_OK, the caller must close the node. Returns QFS_BUSY if the node is
- * in use, or if `only_redundant` is set and the eviction may lose data. Returns QFS_INVALID if no
- * other node with data is up. */
-QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant);
+/* Decides whether a node may be evicted, and changes nothing. Returns QFS_BUSY if the node is in use,
+ * or if `only_redundant` is set and the eviction may lose data. Returns QFS_INVALID if no other node
+ * with data is up. *out_sentence receives the newly allocated reason for a refusal, or else the result
+ * of qfs_eviction_loss. */
+QfsStatus qfs_evict_check(const QfsCoordinator *c, const QfsPeer *peer, gboolean only_redundant,
+                          char **out_sentence);
+/* Evicts a node that qfs_evict_check has accepted. The caller must then close the node. */
+void qfs_evict(QfsCoordinator *c, QfsPeer *peer);
 /* Describes the data of which `peer` may have the last copy, as newly allocated text such as "about
  * 100 files (1.2 MiB) stored only on nodes 3, 4 and 5". Returns NULL if there is no such data,
  * or if the node is evicted already or is serving its data. */

@@ -112,6 +112,13 @@ int cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, QfsRpcMessage **out_
   return receive(rpc->fd, out_reply);
 }
 
+int cli_rpc_ask(const CliStore *store, gboolean writes, const QfsRpcMessage *request,
+                QfsRpcMessage **out_reply) {
+  g_auto(CliRpc) rpc;
+  const int error = cli_rpc_open(store, writes, &rpc);
+  return error != 0 ? error : cli_rpc_call(&rpc, request, out_reply);
+}
+
 /* ---- Errors ---- */
 
 int cli_rpc_failed(const char *path, int error, const char *explanation) {

@@ -24,6 +24,9 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliRpc, cli_rpc_close)
 /* Executes a request. Returns 0 or an errno value, which is EPROTO if the daemon speaks another protocol.
  * *out_reply is set if the daemon has replied, also with an error, and the caller frees it. */
 int cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, QfsRpcMessage **out_reply);
+/* Like cli_rpc_call, on a handle of its own. */
+int cli_rpc_ask(const CliStore *store, gboolean writes, const QfsRpcMessage *request,
+                QfsRpcMessage **out_reply);
 /* What every command says about EPROTO. */
 #define CLI_OTHER_PROTOCOL                                                                         \
   "the daemon runs a different version of quorumfs; unmount the store and mount it again"

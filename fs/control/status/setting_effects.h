@@ -1,7 +1,6 @@
 /* setting_effects.h - describes what a change of the settings would cost the user.
  *
- * These are pure functions, which any thread may call. Of `status` they use only `snapshots`,
- * `history_s`, `disk_use.history`, `value_bytes` and `replicas`. A description is one newly
+ * These are pure functions, which any thread may call. A description is one newly
  * allocated line without a newline, or NULL if the change has no such effect.
  */
 #pragma once

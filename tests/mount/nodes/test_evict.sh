@@ -118,6 +118,8 @@ set_state 1 down && set_state 2 down
 is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "no deleted key is listed when two other nodes are down"
 fails_with 1 "No such file" "a deleted key cannot be read when two other nodes are down" cat "$mnt/key7"
 set_state 3 crash && set_state 4 down && set_state 5 down
+fails_with 1 "no other node with data is up" "a dry run foresees the refusal of the last eviction" \
+  "$QUORUMFS" nodes --dry-run "$mnt" 5 evict --force
 fails_with 1 "no other node with data is up" "evicting a node is refused when no other node is up" \
   "$QUORUMFS" nodes "$mnt" 5 evict
 is "$(state 5)" down "the node stays down after the refused eviction"

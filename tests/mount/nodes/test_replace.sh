@@ -20,7 +20,7 @@ crash_and_lose_two() { # PREFIX
 mount_store faults || exit 1
 start=$(date +%s)
 write old && within 60 is_durable
-fails_with 1 "node 2 cannot be replaced while it is in use" "replace refuses a node that is up" \
+fails_with 1 "node 2 cannot be evicted while it is in use" "replace refuses a node that is up" \
   q nodes "$mnt" 2 replace --force
 at_risk=$(date +%s)
 crash_and_lose_two late
@@ -34,12 +34,12 @@ since=$(date -d "$(sed -n 's/.*the writes since \([^,]*\), even synced ones.*/\1
 passes "the writes at risk include all that were not durable" \
   test "$start" -le "$since" -a "$since" -le "$((at_risk + 1))"
 passes "status does not claim that the nodes are being rebuilt" not says "being rebuilt\|rebuilding"
-fails_with 1 "nothing was replaced, because that may discard the writes since" \
+fails_with 1 "no node was changed: node 1 was not evicted, because that may discard the writes since" \
   "without --force, replace states the loss" q nodes "$mnt" 1 2 replace
-fails_with 1 "node 3 cannot be replaced" "one node that is in use stops the whole command" \
+fails_with 1 "no node was changed: node 3 cannot be evicted" "one node that is in use stops the whole command" \
   q nodes "$mnt" 1 2 3 replace --force
 fails_with 2 "no node 9" "so does one that does not exist" q nodes "$mnt" 1 9 replace --force
-fails_with 1 "nothing was evicted, because that may discard the writes since" \
+fails_with 1 "no node was changed: node 1 was not evicted, because that may discard the writes since" \
   "evict states the loss of several nodes too" q nodes "$mnt" 1 2 evict
 fails_with 0 "this may discard the writes since" "a dry run states the loss" \
   q nodes "$mnt" 1 2 replace --force --dry-run
