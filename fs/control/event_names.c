@@ -10,10 +10,10 @@ static gboolean is_link_target_key(const char *key) {
 #define NAMES_REPORTED_MAX 100
 
 char *control_path_of(QfsControl *control, const char *key) {
-  if (key == NULL || control->path == NULL)
+  if (key == NULL || control->hooks.path == NULL)
     return g_strdup(key);
   char *path = control_rpc_path(control, key);
-  return path != NULL ? path : control->path(key, control->user_data);
+  return path != NULL ? path : control->hooks.path(key, control->user_data);
 }
 
 /* Context for finding the ancestor directories of a change. Directories that come with the
@@ -33,7 +33,8 @@ static QfsRecord *find_above(guint64 number, gpointer data) {
       above->supplied != NULL ? g_hash_table_lookup(above->supplied, &number) : NULL;
   if (supplied != NULL)
     return qfs_record_ref(supplied);
-  return control->directory != NULL ? control->directory(number, control->user_data) : NULL;
+  return control->hooks.directory != NULL ? control->hooks.directory(number, control->user_data)
+                                          : NULL;
 }
 
 static const char *key_above(guint64 number, gconstpointer data) {
@@ -46,10 +47,10 @@ static const char *key_above(guint64 number, gconstpointer data) {
 
 static char *path_below(Above above, const char *key) {
   const QfsControl *control = above.control;
-  if (key == NULL || control->path == NULL)
+  if (key == NULL || control->hooks.path == NULL)
     return g_strdup(key);
   if (above.supplied == NULL)
-    return control->path(key, control->user_data);
+    return control->hooks.path(key, control->user_data);
   g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   above.known = known;
   return qfs_key_to_path(key, key_above, &above);
@@ -127,8 +128,8 @@ static void report_change(QfsControl *control, const QfsChange *change, const ch
  * the request used. If the file has further names, the change is lost for those. */
 static void report_under_each_name(QfsControl *control, const QfsChange *change) {
   g_auto(GStrv) names =
-      control->names != NULL
-          ? control->names(change->record->key, NAMES_REPORTED_MAX, control->user_data)
+      control->hooks.names != NULL
+          ? control->hooks.names(change->record->key, NAMES_REPORTED_MAX, control->user_data)
           : NULL;
   const char *given = change->old_key;
   guint reported = 0;
@@ -148,17 +149,17 @@ static void report_under_each_name(QfsControl *control, const QfsChange *change)
 
 /* Reports a new hard link, using one of the file's existing names as the link's source. */
 static void report_link(QfsControl *control, const QfsChange *change) {
-  g_auto(GStrv) names =
-      control->names != NULL ? control->names(change->old_key, 1, control->user_data) : NULL;
+  g_auto(GStrv) names = control->hooks.names != NULL
+                            ? control->hooks.names(change->old_key, 1, control->user_data)
+                            : NULL;
   gboolean known = names != NULL && names[0] != NULL;
   report_change(control, change, change->record->key, known ? names[0] : change->record->key);
 }
 
 void control_engine_changed(const QfsChange *change, gpointer user_data) {
   QfsControl *control = user_data;
-  const QfsChangeFunc acknowledged = control->acknowledged;
-  if (acknowledged != NULL)
-    acknowledged(change, control->user_data);
+  if (control->hooks.acknowledged != NULL)
+    control->hooks.acknowledged(change, control->user_data);
   if (is_link_target_key(change->record->key))
     report_under_each_name(control, change);
   else if (change->kind == QFS_CHANGE_LINK && is_link_target_key(change->old_key))

@@ -7,10 +7,10 @@
 static char **report(const QfsControl *control, gboolean with_names, guint *out_files,
                      guint *out_unrecorded) {
   *out_files = *out_unrecorded = 0;
-  if (control->incomplete == NULL)
+  if (control->hooks.incomplete == NULL)
     return g_new0(char *, 1);
-  return control->incomplete(with_names ? NAMES_MAX : 0, out_files, out_unrecorded,
-                             control->user_data);
+  return control->hooks.incomplete(with_names ? NAMES_MAX : 0, out_files, out_unrecorded,
+                                   control->user_data);
 }
 
 void control_append_incomplete(GString *out, const QfsControl *control, gboolean with_names) {

@@ -13,27 +13,6 @@
 #include <errno.h>
 #include <string.h>
 
-gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out_node,
-                               const char **out_below) {
-  gsize digits;
-  guint64 node;
-  if (!g_str_has_prefix(path, "nodes/"))
-    return FALSE;
-  const char *number = path + strlen("nodes/");
-  digits = strspn(number, "0123456789");
-  g_autofree char *text = g_strndup(number, digits);
-  if (*number == '0' ||
-      !g_ascii_string_to_unsigned(text, 10, 0, control->engine->config.nodes, &node, NULL) ||
-      !g_str_has_prefix(number + digits, "/keys"))
-    return FALSE;
-  const char *rest = number + digits + strlen("/keys");
-  if (*rest != '\0' && *rest != '/')
-    return FALSE;
-  *out_node = (guint)node;
-  *out_below = *rest == '/' ? rest + 1 : rest;
-  return TRUE;
-}
-
 typedef struct {
   const char *key, *after;
   guint limit;

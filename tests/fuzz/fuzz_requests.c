@@ -76,7 +76,7 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   engine->config.faults = TRUE;
   engine->config.nodes = 5;
   qfs_link_faults_init(&links, 5);
-  QfsControl *control = qfs_control_new(engine, "/m", NULL, NULL);
+  QfsControl *control = qfs_control_new(engine, "/m", NULL, (QfsControlHooks){0}, NULL);
   const QfsCaller caller = {.uid = (choice & 128) != 0 ? 0 : geteuid() + 1};
   g_autofree char *path = choice % 8 < G_N_ELEMENTS(paths)
                               ? g_strdup(paths[choice % 8])
