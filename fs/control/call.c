@@ -92,6 +92,12 @@ static gboolean charge(Handle *handle, gsize bytes) {
          qfs_charge_set(&handle->charge, caller->uid, bytes, QFS_USER_BYTES_MAX);
 }
 
+GBytes *control_slice(GBytes *text, off_t offset, gsize size) {
+  gsize len = g_bytes_get_size(text);
+  gsize from = offset < 0 ? 0 : MIN((guint64)offset, len);
+  return g_bytes_new_from_bytes(text, from, MIN(size, len - from));
+}
+
 /* Completes the system call. Its callback comes last, because it can immediately trigger the next one
  * or the close. */
 static void leave(Handle *handle, int error) {

@@ -101,7 +101,7 @@ void control_change_free(ControlChange *change);
 void control_scan_run(ControlCall *call);
 void control_scan_free(ControlScan *scan);
 
-/* control.c and config.c, which serve the control files with the same code */
+/* admin.c */
 void control_nodes_run(ControlCall *call);
 void control_node_run(ControlCall *call);
 void control_config_run(ControlCall *call);

@@ -27,7 +27,7 @@ char *control_config_text(QfsControl *control) {
 
 static gboolean refuse(const ControlOrigin *origin, const char *why) {
   g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "cannot change the settings: %s", why);
-  control_answer(origin, EINVAL, why);
+  origin->answer(origin, EINVAL, why);
   return FALSE;
 }
 
@@ -40,8 +40,7 @@ void control_log_effects(const QfsEngineStatus *before, const QfsSettings *chang
     g_warning("%s", problem);
 }
 
-/* Returns FALSE after refusing the command. */
-static gboolean parse_changes(const ControlOrigin *origin, GBytes *data, QfsSettings *out) {
+gboolean control_config_parse(const ControlOrigin *origin, GBytes *data, QfsSettings *out) {
   gsize len;
   const char *bytes = g_bytes_get_data(data, &len);
   if (len == 0 || len > WRITE_BYTES_MAX || !g_utf8_validate_len(bytes, len, NULL))
@@ -62,7 +61,7 @@ static void finish(const ControlOrigin *origin, const QfsSettings *changes, int 
     g_message("settings changed: %s", list);
   else
     g_warning("cannot save the settings %s: %s", list, reason);
-  control_answer(origin, error, reason);
+  origin->answer(origin, error, reason);
 }
 
 static void save_on_disks(const ControlOrigin *origin, const QfsSettings *changes) {
@@ -94,32 +93,15 @@ static void saved_in_etcd(QfsRequest *request, gpointer data) {
   finish(origin, &changes, qfs_status_to_errno(status), reason);
 }
 
-static void preview(ControlCall *call, const QfsSettings *changes) {
-  QfsEngineStatus *status = qfs_engine_status(call->control->engine);
-  g_autofree char *problem = qfs_setting_effects_writes(status, changes),
-                  *loss = qfs_setting_effects_history(status, changes);
-  qfs_engine_status_free(status);
-  g_autoptr(GBytes) data = g_bytes_new(loss, loss != NULL ? strlen(loss) : 0);
-  control_call_reply(call, &(QfsRpcMessage){.sentence = problem, .data = data});
-}
-
-void control_config_write(const ControlOrigin *origin, GBytes *data) {
-  QfsSettings changes = {0};
-  if (!parse_changes(origin, data, &changes))
-    return;
-  g_autofree char *list = qfs_settings_to_list(&changes);
+void control_config_save(const ControlOrigin *origin, const QfsSettings *changes) {
+  g_autofree char *list = qfs_settings_to_list(changes);
   if (*list == '\0')
-    control_answer(origin, 0, NULL);
-  else if (origin->call != NULL && origin->call->request->configure.is_dry_run)
-    preview(origin->call, &changes);
+    origin->answer(origin, 0, NULL);
   else if (qfs_engine_is_multihost(origin->control->engine))
-    control_submit_for(origin, qfs_configure_request_new(&changes, saved_in_etcd, NULL));
+    control_submit(
+        origin->control,
+        qfs_configure_request_new(changes, saved_in_etcd, g_memdup2(origin, sizeof *origin)),
+        origin->is_interrupted);
   else
-    save_on_disks(origin, &changes);
-}
-
-void control_config_run(ControlCall *call) {
-  const ControlOrigin origin = {
-      .control = call->control, .is_interrupted = call->is_interrupted, .call = call};
-  control_config_write(&origin, call->request->data);
+    save_on_disks(origin, changes);
 }

@@ -1,6 +1,7 @@
 /* submit.c - submits the requests of control files for their callers, and remembers the paths of those
  * in progress. See control_private.h. */
 #include "fs/control/control_private.h"
+#include "fs/util/errno_map.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -30,17 +31,21 @@ void control_submit(QfsControl *control, QfsRequest *request, const gint *is_int
   request->done(request, request->user_data);
 }
 
-void control_submit_for(const ControlOrigin *origin, QfsRequest *request) {
-  request->user_data = g_memdup2(origin, sizeof *origin);
-  control_submit(origin->control, request, origin->is_interrupted);
+void control_request_done(QfsRequest *request, gpointer data) {
+  g_autofree ControlOrigin *origin = data;
+  const int error = qfs_status_to_errno(request->status);
+  g_autofree char *sentence =
+      request->type == QFS_REQUEST_NODE ? g_steal_pointer(&request->node.sentence) : NULL;
+  qfs_request_free(request);
+  origin->answer(origin, error, sentence);
 }
 
-void control_answer(const ControlOrigin *origin, int error, const char *sentence) {
-  if (origin->call != NULL)
-    control_call_reply(origin->call,
-                       &(QfsRpcMessage){.error = (guint32)error, .sentence = (char *)sentence});
-  else
-    origin->done(error, error == 0 ? origin->written : 0, origin->user_data);
+void control_change_node(const ControlOrigin *origin, QfsNodeRequest node, gboolean is_forced) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, control_request_done,
+                                        g_memdup2(origin, sizeof *origin));
+  request->node = node;
+  request->flags.node = node.action == QFS_NODE_EVICT && !is_forced ? QFS_EVICT_ONLY_REDUNDANT : 0;
+  control_submit(origin->control, request, origin->is_interrupted);
 }
 
 void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key, const char *path) {
