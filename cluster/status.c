@@ -45,6 +45,8 @@ const char *qfs_status_name(QfsStatus status) {
     return "unsupported";
   case QFS_PROGRAM_RUNS:
     return "program-runs";
+  case QFS_ETCD_LIMIT:
+    return "etcd-limit";
   case QFS_EXPIRED:
     return "expired";
   case QFS_TOO_LATE:

@@ -35,3 +35,5 @@ typedef struct {
  * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
  * second. Keeping the later values too would multiply the cost of a busy key. */
 gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gint64 now_us);
+/* Takes back a count that has returned TRUE, because that replacement has not happened. */
+void qfs_replacements_take_back(QfsReplacements *replacements, guint64 hash);

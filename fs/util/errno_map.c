@@ -31,6 +31,7 @@ int qfs_status_to_errno(QfsStatus status) {
   case QFS_NAME_TOO_LONG:
     return ENAMETOOLONG;
   case QFS_TOO_BIG:
+  case QFS_ETCD_LIMIT:
     return EFBIG;
   case QFS_OVERFLOW:
     return EOVERFLOW;

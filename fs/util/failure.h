@@ -4,6 +4,11 @@
 
 #include "cluster/engine.h"
 
+#define QFS_ETCD_LIMIT_TEXT                                                                        \
+  "the change exceeds etcd's --max-request-bytes or --max-txn-ops; raise them to at least their "  \
+  "defaults, "                                                                                     \
+  "1572864 and 128"
+
 #define QFS_NO_REPLICAS "not supported by the etcd engine, because etcd manages replication itself"
 
 /* Returns a short static explanation of what the errno value `error` means when a read or write
