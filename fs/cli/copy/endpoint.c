@@ -122,6 +122,9 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
   if (is_etcd) {
     /* These two describe the source's cluster. */
     settings.is_set[QFS_SETTING_COMPACT] = settings.is_set[QFS_SETTING_ETCD_QUOTA] = FALSE;
+    /* A bucket has lengthened this one, and does so again if the target has one. */
+    g_autoptr(json_t) status = cli_read_status(source->mounted, NULL);
+    settings.is_set[QFS_SETTING_GC_DELAY] &= !json_is_string(json_object_get(status, "s3"));
     target->inherited = settings;
     return;
   }
