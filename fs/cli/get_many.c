@@ -32,6 +32,7 @@ typedef struct {
   CliStore *store;
   GPtrArray *given;  /* The paths that the request has, as the user gave them. Borrowed. */
   GByteArray *paths; /* The data of `request`. */
+  GPtrArray *keys;   /* The key of each path. */
   QfsRpcMessage request;
   gboolean is_single; /* The user gave one path. */
   int status;
@@ -42,6 +43,7 @@ typedef struct {
   gsize notice_bytes;
   gboolean has_written;
   gboolean is_complete;
+  gboolean is_skipping; /* The last file was hidden. */
 } Dump;
 
 static void raise_status(Dump *dump, int status) {
@@ -124,11 +126,29 @@ static gboolean take_file(Dump *dump, const QfsScanFrame *frame, const char *nam
   return TRUE;
 }
 
+/* Returns TRUE if a mount hides the frame's file from the caller. */
+static gboolean skip_hidden(Dump *dump, const QfsScanFrame *frame, const char *name) {
+  if (dump->store->hidden->len == 0 || dump->request.scan.snapshot != 0 ||
+      frame->type == QFS_SCAN_END)
+    return FALSE;
+  if (frame->type == QFS_SCAN_DATA)
+    return dump->is_skipping;
+  g_autofree char *below = g_strndup(name, frame->name_len),
+                  *key = g_build_filename(dump->keys->pdata[frame->path], below, NULL);
+  const char *hider = cli_store_hider(dump->store, key);
+  if (g_strcmp0(hider, key) == 0 && frame->type == QFS_SCAN_FILE)
+    add_notice(dump, frame, name, CLI_CODE_WARNING,
+               "skipped, because another filesystem is mounted there");
+  return dump->is_skipping = hider != NULL;
+}
+
 /* Returns 0, an errno value or REPORTED. */
 static int take_frame(const QfsScanFrame *frame, const char *name, gpointer data) {
   Dump *dump = data;
   if (frame->type > QFS_SCAN_END || frame->path >= dump->given->len)
     return EPROTO;
+  if (skip_hidden(dump, frame, name))
+    return 0;
   dump->is_complete = frame->type == QFS_SCAN_END;
   if (frame->type == QFS_SCAN_ERROR) {
     take_error(dump, frame, name);
@@ -204,8 +224,14 @@ static void add_text(Dump *dump, const char *text) {
 
 /* Adds `path` to the request, or reports why it cannot be read. Returns FALSE if it is in another store
  * than the earlier ones. */
-static gboolean add_path(Dump *dump, const char *path) {
+static gboolean add_path(Dump *dump, const char *path, gboolean is_live) {
   g_autoptr(CliPath) found = cli_find(path, CLI_PATH_FOLLOW | CLI_PATH_KEEP_STORE_LINKS);
+  /* The daemon would follow a link beneath a mount. */
+  const gboolean has_hidden = found != NULL && is_live && found->store->hidden->len > 0;
+  if (has_hidden) {
+    cli_path_free(found);
+    found = cli_find(path, CLI_PATH_FOLLOW);
+  }
   if (found == NULL || cli_refuse_reserved(path, found->key)) {
     raise_status(dump, GET_ERROR);
     return TRUE;
@@ -220,6 +246,7 @@ static gboolean add_path(Dump *dump, const char *path) {
   }
   g_autofree char *key = g_strconcat(found->key, g_str_has_suffix(path, "/") ? "/" : "", NULL);
   add_text(dump, key);
+  g_ptr_array_add(dump->keys, g_strdup(found->key));
   g_ptr_array_add(dump->given, (gpointer)path);
   return TRUE;
 }
@@ -255,7 +282,7 @@ static int open_state(Dump *dump, const char *when) {
 
 static void read_paths(Dump *dump, char **paths, const char *when) {
   for (char **path = paths; *path != NULL; path++) {
-    if (!add_path(dump, *path)) {
+    if (!add_path(dump, *path, when == NULL || strcmp(when, "now") == 0)) {
       raise_status(dump, GET_ERROR);
       return;
     }
@@ -272,7 +299,7 @@ static void read_paths(Dump *dump, char **paths, const char *when) {
 }
 
 int cli_get_many(char **paths, gboolean is_recursive, const char *when) {
-  g_autoptr(GPtrArray) given = g_ptr_array_new();
+  g_autoptr(GPtrArray) given = g_ptr_array_new(), keys = g_ptr_array_new_with_free_func(g_free);
   g_autoptr(GByteArray) texts = g_byte_array_new();
   g_autoptr(GArray) notices = g_array_new(FALSE, FALSE, sizeof(Notice));
   /* The buffer never moves. GString rounds its size up to a power of two, here 32 MiB. */
@@ -281,6 +308,7 @@ int cli_get_many(char **paths, gboolean is_recursive, const char *when) {
   g_array_set_clear_func(notices, notice_clear);
   Dump dump = {.given = given,
                .paths = texts,
+               .keys = keys,
                .request = {.verb = QFS_VERB_SCAN, .scan.is_recursive = is_recursive},
                .is_single = paths[1] == NULL,
                .out = out,

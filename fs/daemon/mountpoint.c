@@ -150,16 +150,13 @@ int qfs_mount_id_of(int fd) {
   return id != NULL ? atoi(id + strlen("mnt_id:")) : -1;
 }
 
-QfsMount *qfs_mounts_find_id(const char *pid, int id) {
-  g_autoptr(GPtrArray) mounts = qfs_mounts_of_process(pid);
+QfsMount *qfs_mounts_find_of(int fd) {
+  const int id = qfs_mount_id_of(fd);
+  g_autoptr(GPtrArray) mounts = all_mounts();
   for (guint i = 0; i < mounts->len; i++)
     if (((const QfsMount *)g_ptr_array_index(mounts, i))->id == id)
       return g_ptr_array_steal_index(mounts, i);
   return NULL;
-}
-
-QfsMount *qfs_mounts_find_of(int fd) {
-  return qfs_mounts_find_id("self", qfs_mount_id_of(fd));
 }
 
 char *qfs_mountpoint_resolve(const char *path) {

@@ -55,8 +55,6 @@ QfsMount *qfs_mounts_find_overlay(const QfsMount *below);
 /* Returns the mount that contains the open file `fd`, or NULL if that mount is detached. No
  * request is sent to the mount's daemon. */
 QfsMount *qfs_mounts_find_of(int fd);
-/* Returns the mount with this ID in the table of the process `pid`, or NULL if there is none. */
-QfsMount *qfs_mounts_find_id(const char *pid, int id);
 /* Returns the ID of the mount that contains the open file `fd`, or -1 if /proc does not show it. No
  * request is sent to the mount's daemon. */
 int qfs_mount_id_of(int fd);

@@ -119,6 +119,7 @@ int cli_batch_send(const CliStore *store, const char *path, CliStep *steps, guin
   QfsRpcMessage request = {.verb = QFS_VERB_CHANGE,
                            .change = {.umask = umask(0),
                                       .is_single = (flags & CLI_BATCH_SINGLE) != 0,
+                                      .is_divisible = (flags & CLI_BATCH_DIVISIBLE) != 0,
                                       .is_dry_run = (flags & CLI_BATCH_DRY_RUN) != 0}};
   umask(request.change.umask);
   g_autoptr(GByteArray) encoded = g_byte_array_new();

@@ -23,6 +23,7 @@ typedef struct {
 typedef enum {
   CLI_BATCH_DRY_RUN = 1 << 0,
   CLI_BATCH_SINGLE = 1 << 1, /* The one step is no transaction, and takes any value and any file. */
+  CLI_BATCH_DIVISIBLE = 1 << 2, /* See QfsBatchRequest.is_divisible. */
 } CliBatchFlags;
 
 /* Returns the exit status, which is CLI_CONFLICT if a step conflicts or is superseded. In that case, or if

@@ -41,7 +41,8 @@ typedef enum { CLI_TIMESTAMPS_IGNORE, CLI_TIMESTAMPS_KEEP, CLI_TIMESTAMPS_CHECK 
 typedef struct {
   CliTimestamps timestamps;
   gboolean takes_exports; /* The exports of Consul and etcdctl are accepted. */
-  guint64 keys_max;       /* Reading stops after one entry more than this. */
+  /* For a transaction, whose values are small: called after each line. It ends the reading by returning FALSE. */
+  gboolean (*admit)(const GPtrArray *entries);
   /* Outputs: the etcd keys that were skipped for their leases, and Consul's keys with flags. */
   guint64 leased, flagged;
   int top_mode; /* Output: the mode of the private directory that the keys come from, or -1. */

@@ -15,6 +15,11 @@
 #include <string.h>
 #include <unistd.h>
 
+/* Enough for a value of 1 GiB in base64. Jansson counts bytes in an int. */
+#define JSON_MIB_MAX 1536
+/* Enough for a value of a transaction in which every byte is escaped. */
+#define LINE_MIB_MAX 1
+
 /* A large value in the temporary file. */
 typedef struct {
   CliEntry *entry;
@@ -198,7 +203,7 @@ static gboolean set_value(Reader *reader, CliEntry *entry, GBytes *value) {
   const Spooled spooled = {entry, reader->spool_size, g_bytes_get_size(value)};
   entry->action.verb = CLI_VERB_PUT;
   entry->value = value;
-  if (spooled.len <= QFS_INLINE_MAX)
+  if (spooled.len <= QFS_INLINE_MAX || reader->reading->admit != NULL)
     return TRUE;
   if (reader->spool < 0) {
     g_autofree char *path = g_build_filename(g_get_tmp_dir(), "quorumfs-XXXXXX", NULL);
@@ -261,9 +266,12 @@ static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry
   const gboolean is_directory = entry->type == CLI_ENTRY_DIRECTORY;
   if (is_directory && value != NULL)
     return REFUSE(reader, "a directory cannot have a value");
+  if (!is_directory && value == NULL && !entry->action.has_condition)
+    return REFUSE(reader, "the key has neither \"value\", \"value_base64\" nor \"delete\"");
   if (!is_directory && value == NULL)
-    return (entry->action.has_condition && cli_member(line, "ttl") == NULL) ||
-           REFUSE(reader, "the key has neither \"value\", \"value_base64\" nor \"delete\"");
+    return (mode == NULL && cli_member(line, "ttl") == NULL &&
+            cli_member(line, "expires") == NULL) ||
+           REFUSE(reader, "a check without \"value\" cannot set \"mode\", \"ttl\" or \"expires\"");
   if (mode != NULL && !cli_entry_parse_mode(entry, mode))
     return REFUSE_MEMBER(reader, "mode");
   entry->action.is_mode_listed = TRUE;
@@ -408,16 +416,19 @@ static gboolean read_value(Reader *reader, json_t *value) {
 }
 
 int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *entries) {
-  g_autoptr(CliJsonStream) stream = cli_json_stream_new(fd, name);
+  g_autoptr(CliJsonStream) stream =
+      cli_json_stream_new(fd, name, reading->admit != NULL ? LINE_MIB_MAX : JSON_MIB_MAX);
   g_autoptr(GArray) spooled = g_array_new(FALSE, FALSE, sizeof(Spooled));
   Reader reader = {stream, reading, entries, .spool = -1, .spooled = spooled};
   int status = CLI_OK;
   reading->top_mode = -1;
-  while (status == CLI_OK && entries->len <= reading->keys_max) {
+  while (status == CLI_OK) {
     g_autoptr(json_t) value = cli_json_stream_next(stream, &status);
     if (value == NULL)
       break;
-    status = read_value(&reader, value) ? CLI_OK : CLI_FAILED;
+    status = read_value(&reader, value) && (reading->admit == NULL || reading->admit(entries))
+                 ? CLI_OK
+                 : CLI_FAILED;
   }
   if (status == CLI_OK && reader.spool >= 0 && !map_spooled(&reader))
     status = CLI_FAILED;

@@ -41,6 +41,7 @@ typedef struct {
   CliStep steps[QFS_BATCH_KEYS_MAX];
   guint n_steps, n_directories;
   gsize bytes;
+  guint steps_max; /* It is halved whenever etcd or the trash cannot take a transaction. */
 } Import;
 
 /* ---- Storing the values ---- */
@@ -68,20 +69,24 @@ static int flush(Import *import) {
   int status = CLI_OK;
   while (status == CLI_OK && import->n_steps > 0) {
     CliRefusal refusal;
-    status = cli_batch_send(import->top->store, import->path, import->steps, import->n_steps, 0,
-                            &refusal);
+    const guint n = MIN(import->n_steps, import->steps_max), first = import->n_steps - n;
+    status = cli_batch_send(import->top->store, import->path, import->steps + first, n,
+                            n > 1 ? CLI_BATCH_DIVISIBLE : 0, &refusal);
     import->has_changed |= status == CLI_OK || status == CLI_UNKNOWN;
-    if (status == CLI_OK)
-      break;
+    while (status == CLI_OK && import->n_steps > first)
+      drop_step(import, first);
     const int error = refusal.error;
-    if (refusal.step != NULL && error == EMLINK) {
+    if (error == EFBIG && n > 1) {
+      import->steps_max = n / 2;
+      status = CLI_OK;
+    } else if (refusal.step != NULL && error == EMLINK) {
       const guint i = (guint)(refusal.step - import->steps);
       status = put_alone(import, &import->steps[i]);
       drop_step(import, i);
     } else if (error != 0) {
       status = cli_batch_report(import->top->store, import->path, &refusal);
     }
-    for (guint i = import->n_steps; status == CLI_CONFLICT && i-- > 0;)
+    for (guint i = import->n_steps; status == CLI_CONFLICT && i-- > first;)
       if (import->steps[i].outcome != QFS_STEP_APPLIED) {
         import->superseded++;
         drop_step(import, i);
@@ -132,7 +137,7 @@ static gint by_place(gconstpointer a, gconstpointer b) {
 }
 
 static int write_entries(Import *import, GPtrArray *entries) {
-  int status = cli_tree_create(import->tree, TRUE, &import->has_changed);
+  int status = cli_tree_create(import->tree, &import->has_changed);
   g_ptr_array_sort(entries, by_place);
   for (guint i = 0; status == CLI_OK && i < entries->len; i++) {
     const CliEntry *entry = entries->pdata[i];
@@ -258,7 +263,7 @@ static int run(Import *import, GPtrArray *entries) {
   if (!cli_check_names(entries, import->top->key))
     return CLI_USAGE;
   g_autoptr(CliTree) tree = import->tree =
-      cli_tree_new(import->top, import->reading.top_mode, entries);
+      cli_tree_new(import->top, import->reading.top_mode, entries, FALSE);
   int status = check_sizes(import, entries) && check_locks(import, entries) ? cli_tree_check(tree)
                                                                             : CLI_FAILED;
   if (status == CLI_OK && !cli_run.dry_run)
@@ -290,8 +295,8 @@ int cli_import(int argc, char **argv) {
       .path = arguments[0],
       .top = top,
       .reading = {.timestamps = timestamps != NULL ? CLI_TIMESTAMPS_KEEP : CLI_TIMESTAMPS_IGNORE,
-                  .takes_exports = TRUE,
-                  .keys_max = G_MAXUINT64}};
+                  .takes_exports = TRUE},
+      .steps_max = QFS_BATCH_KEYS_MAX};
   g_autoptr(GPtrArray) entries = cli_entries_new();
   status = read_input(&import, arguments[1], entries);
   return status == CLI_OK ? run(&import, entries) : status;

@@ -14,16 +14,17 @@ typedef struct CliTree CliTree;
 CliPath *cli_find_top(const char *path);
 
 /* Plans the directories that `entries` name or need below `top`. Both must outlive the result. If `top` is
- * created, it gets `top_mode`, unless that is negative. */
-CliTree *cli_tree_new(CliPath *top, int top_mode, const GPtrArray *entries);
+ * created, it gets `top_mode`, unless that is negative. With `keeps_modes`, existing directories must have
+ * their modes already. */
+CliTree *cli_tree_new(CliPath *top, int top_mode, const GPtrArray *entries, gboolean keeps_modes);
 void cli_tree_free(CliTree *tree);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliTree, cli_tree_free)
 
-/* Lists every entry whose place is taken by a file of another type. Changes nothing. */
+/* Lists every entry whose place is taken by a mount, a hard link or a file of another type. Changes nothing. */
 int cli_tree_check(CliTree *tree);
-/* Creates the missing directories. Each gets its mode at once, but the owner may still fill it. The
- * existing ones get theirs only with `sets_old_modes`. Sets *out_has_changed if it may have changed something. */
-int cli_tree_create(CliTree *tree, gboolean sets_old_modes, gboolean *out_has_changed);
+/* Creates the missing directories. Each gets its mode at once, but the owner may still fill it.
+ * Sets *out_has_changed if it may have changed something. */
+int cli_tree_create(CliTree *tree, gboolean *out_has_changed);
 /* Returns the last directory that exists on the way to an entry's key. */
 CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry);
 /* Creates the symbolic link of an entry, or replaces another link atomically. */

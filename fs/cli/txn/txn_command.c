@@ -30,17 +30,24 @@ static const CliUsage usage = {
     .runs_command = TRUE,
 };
 
+static gboolean admit(const GPtrArray *entries) {
+  if (entries->len > LINES_MAX) {
+    cli_fail(CLI_CODE_TOO_LARGE, "txn: the input may have at most %u lines", LINES_MAX);
+    return FALSE;
+  }
+  const CliEntry *last = entries->pdata[entries->len - 1];
+  return last->type == CLI_ENTRY_DIRECTORY || cli_txn_check_limits(entries);
+}
+
 static int read_input(CliReading *reading, GPtrArray *entries) {
   const int status = isatty(STDIN_FILENO)
                          ? CLI_OK
                          : cli_read_entries(STDIN_FILENO, "standard input", reading, entries);
-  if (status == CLI_OK && entries->len > LINES_MAX && cli_txn_check_limits(entries))
-    cli_fail(CLI_CODE_TOO_LARGE, "txn: the input may have at most %u lines", LINES_MAX);
   for (guint i = 0; i < entries->len; i++)
     if (((const CliEntry *)entries->pdata[i])->type == CLI_ENTRY_SYMLINK)
       ((CliEntry *)entries->pdata[i])->objection =
           "is a symbolic link, which only 'quorumfs import' takes";
-  return status == CLI_OK && entries->len > LINES_MAX ? CLI_FAILED : status;
+  return status;
 }
 
 /* Creates the directories that the input names, and runs the rest as the transaction. */
@@ -55,11 +62,11 @@ static int run(CliPath *top, const char *path, int top_mode, const GPtrArray *en
     return CLI_USAGE;
   }
   g_autoptr(CliTree) tree =
-      directories->len > 0 || top_mode >= 0 ? cli_tree_new(top, top_mode, directories) : NULL;
+      directories->len > 0 || top_mode >= 0 ? cli_tree_new(top, top_mode, directories, TRUE) : NULL;
   int status = tree != NULL ? cli_tree_check(tree) : CLI_OK;
   gboolean has_created = FALSE;
   if (status == CLI_OK && tree != NULL && !cli_run.dry_run)
-    status = cli_tree_create(tree, FALSE, &has_created);
+    status = cli_tree_create(tree, &has_created);
   if (status == CLI_OK)
     status = cli_txn_run(top, path, values);
   /* The keys are stored by now, so a failure must not claim otherwise. */
@@ -91,7 +98,7 @@ int cli_txn(int argc, char **argv) {
   if (top == NULL)
     return CLI_FAILED;
   g_autoptr(GPtrArray) entries = cli_entries_new();
-  CliReading reading = {.timestamps = use, .keys_max = LINES_MAX, .top_mode = -1};
+  CliReading reading = {.timestamps = use, .admit = admit, .top_mode = -1};
   status = arguments[1] != NULL ? cli_parse_steps(arguments + 1, entries)
                                 : read_input(&reading, entries);
   if (status != CLI_OK)

@@ -69,6 +69,10 @@ rm -r wide
 
 random_bytes 3M >"$work/large"
 echo old >app/linked && ln app/linked app/twin
+fails_with 1 "app/linked has hard links" "a hard link is refused" \
+  "$QUORUMFS" import app <(echo '{"key":"first","value":"1"} {"key":"linked","value":"new"}')
+is "$(cat app/twin)$(existing app/first)" old "before anything is changed"
+rm app/twin
 {
   jq -nc 'range(1000) | {key: "many/\(. % 40)/\(.)", value: ("x" * (1 + . * 13))}'
   printf '{"key":"large","mode":"0600","value_base64":"%s"}\n' "$(base64 -w0 "$work/large")"
@@ -78,9 +82,9 @@ echo old >app/linked && ln app/linked app/twin
 is "$(import --json app "$work/many" | jq .keys)" 1005 "input beyond the limits of a transaction is imported"
 is "$(cat app/current/*/* | wc -c)" $((1000 + 13 * 999 * 500)) "all of its small values are stored"
 passes "a large value is stored" cmp app/large "$work/large"
-is "$(stat -c %a app/large) $(cat app/twin) $(ls app/conf app/no 2>/dev/null | paste -sd " ")" \
+is "$(stat -c %a app/large) $(cat app/linked) $(ls app/conf app/no 2>/dev/null | paste -sd " ")" \
   "600 new app/conf: port" \
-  "a hard link is written through, and keys are deleted"
+  "a file that had hard links is replaced, and keys are deleted"
 rm -r app/many app/large
 
 is "$(import --timestamps keep app <<<'{"key":"conf/port","value":"1","timestamp":"5"}

@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# Goal: the commands respect the mounts inside a store, as system calls do.
+. "$(dirname "$0")/../../lib/tap.sh"
+needs_root "mounts inside a store" || finish
+mount_store || exit 1
+cd "$mnt" && mkdir -p frozen hidden/below || exit 1
+echo old | tee frozen/{a,b} one hidden/below/key open >/dev/null
+ln -s hidden/below link && ln -s one alias
+state() { grep -r '' . | sort; }
+before=$(state)
+mount --bind -o ro frozen frozen && mount --bind -o ro one one && mount -t tmpfs none hidden ||
+  { skip "mounts inside a store" "needs the right to mount"; finish; }
+
+for key in frozen/a frozen/new one hidden/below/key; do
+  fails_with 2 "mounted inside the store" "txn cannot put $key" "$QUORUMFS" txn . put open new put $key new
+  fails_with 2 "mounted inside the store" "txn cannot delete $key" "$QUORUMFS" txn . delete $key
+  fails_with 2 "mounted inside the store" "import cannot put $key" \
+    "$QUORUMFS" import . <(echo "{\"key\":\"open\",\"value\":\"new\"} {\"key\":\"$key\",\"value\":\"new\"}")
+done
+for key in alias link/key; do
+  fails_with 2 "mounted inside the store" "txn does not follow $key there" "$QUORUMFS" txn . put $key new
+done
+is "$("$QUORUMFS" get --json --recursive . 2>"$work/errors" | jq -r .key | sort | xargs)" \
+  "alias frozen frozen/a frozen/b link one open" "get prints the keys that can be seen"
+has "$(cat "$work/errors")" "hidden: skipped" "and names the mount"
+is_empty "$("$QUORUMFS" get --json --recursive link/ link/key 2>/dev/null || true)" "no link leads get beneath a mount"
+
+umount frozen one hidden
+is "$(state)" "$before" "no key has changed"
+cd / && unmount_store
+finish

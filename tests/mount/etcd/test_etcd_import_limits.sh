@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# Goal: `import` sends fewer keys at a time where etcd or the trash cannot take them, and an error names etcd's limit.
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+request_timeout_ms=60000
+start_etcd single --max-request-bytes 400000 && mount_host a || exit 1
+keys() { # COUNT BYTES
+  for ((i = 0; i < $1; i++)); do printf '{"key":"k%d","value":"%s"}\n' $i "$(random_bytes "$2" | base64 -w0)"; done
+}
+
+keys 64 6000 >"$work/keys"
+fails_with 1 "etcd's --max-request-bytes" "txn names the limit" "$QUORUMFS" txn "$work/a/app" <"$work/keys"
+passes "import stays within it" "$QUORUMFS" import "$work/a/app" "$work/keys"
+is "$(cat "$work/a/app"/* | wc -c)" $((64 * 8000)) "and stores all keys"
+
+keys 64 45000 | "$QUORUMFS" import -q "$work/a/large" && keys 64 3 | "$QUORUMFS" import -q "$work/a/large"
+is "$? $("$QUORUMFS" undelete --list "$work/a/large" | grep -c overwritten)" "0 64" "the trash gets all old values"
+finish
