@@ -7,6 +7,7 @@
 #include "fs/util/ttl.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -66,6 +67,13 @@ static int print_outcome(const Change *change, QfsStepOutcome outcome, guint64 s
   return status;
 }
 
+/* The daemon cannot raise inotify events, but this raises IN_CLOSE_WRITE without another version. A program
+ * is left alone, because it could not be started while it is open. */
+static void raise_inotify_event(const CliPath *found) {
+  if (found->error != 0 || (S_ISREG(found->st.stx_mode) && (found->st.stx_mode & 0111) == 0))
+    cli_fd_close(cli_open_below(found->store->root, found->key, O_WRONLY | O_NONBLOCK));
+}
+
 static int send_step(const Change *change, const CliPath *found) {
   /* A dry run asks about the first missing name. A deletion needs the same permission there. */
   g_autofree char *key = cli_run.dry_run ? cli_rpc_first_name(found) : g_strdup(found->key);
@@ -80,6 +88,8 @@ static int send_step(const Change *change, const CliPath *found) {
   refusal.step = NULL; /* The error names the path as it was given. */
   if (refusal.error != 0)
     return cli_batch_report(found->store, change->path, &refusal);
+  if (status == CLI_OK && change->action.verb == CLI_VERB_PUT && !cli_run.dry_run)
+    raise_inotify_event(found);
   return status == CLI_CONFLICT || (status == CLI_OK && !cli_run.dry_run)
              ? print_outcome(change, step.outcome, step.timestamp)
              : status;

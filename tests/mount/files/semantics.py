@@ -724,10 +724,10 @@ def refused():
 
 
 def watched():
-    """inotify reports the changes made by file operations. `quorumfs put` bypasses it."""
+    """inotify reports the changes made by file operations, and the end of a `quorumfs put`."""
     write("by-shell", b"old")  # A new file would be stored empty first if its write were late.
     fd = libc.inotify_init1(os.O_NONBLOCK)
-    libc.inotify_add_watch(fd, b".", 0x2 | 0x100)  # IN_MODIFY, IN_CREATE
+    libc.inotify_add_watch(fd, b".", 0x8)  # IN_CLOSE_WRITE
     before = len(events())
     subprocess.check_call([quorumfs, "put", "by-command", "v"], stdout=subprocess.DEVNULL)
     write("by-shell", b"v")
@@ -736,8 +736,8 @@ def watched():
         if select.select([fd], [], [], 1)[0]:
             reported += os.read(fd, 65536)
     point(
-        b"by-shell" in reported and b"by-command" not in reported,
-        "inotify reports file operations in the mount, but not `quorumfs put`",
+        b"by-shell" in reported and reported.count(b"by-command") == 1,
+        "inotify reports file operations in the mount, and `quorumfs put`",
         reported,
     )
     lines = [line.split(" ", 2)[2] for line in events()[before:]]
