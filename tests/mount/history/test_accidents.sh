@@ -12,7 +12,9 @@ describe() {
 }
 heartbeat() { echo "$2" >"$mnt/new" && mv "$mnt/new" "$1"; }
 temporary() { echo temporary >"$1" && rm "$1"; }
-mkdir elsewhere
+mkdir -p elsewhere large/{a,z}
+touch large/z/beat # It outlives its successors, so the trash keeps it.
+count=0
 while [ ! -e "$work/stop" ]; do
   echo >elsewhere/new && mv elsewhere/{new,beat} && temporary "elsewhere/$((++count))" && sleep 0.1
 done &
@@ -107,7 +109,7 @@ done
 # ---- A long removal, during which state files are replaced more often than the trash keeps versions ----
 
 files=$(scaled 10000)
-mkdir -p large/{a,z} && (cd large/a && seq "$files" | xargs touch) && touch large/z/beat
+(cd large/a && seq "$files" | xargs touch)
 expected=$(describe large)
 python3 -c 'import os
 for count, name in enumerate(os.listdir("large/a")):
