@@ -232,7 +232,10 @@ static gboolean add_path(Dump *dump, const char *path, gboolean is_live) {
     cli_path_free(found);
     found = cli_find(path, CLI_PATH_FOLLOW);
   }
-  if (found == NULL || cli_refuse_reserved(path, found->key)) {
+  /* A working directory can lie beneath a later mount. */
+  if (found == NULL || cli_refuse_reserved(path, found->key) ||
+      (has_hidden && cli_store_hider(found->store, found->key) != NULL &&
+       cli_refuse_covered(found->store, found->key))) {
     raise_status(dump, GET_ERROR);
     return TRUE;
   }

@@ -24,8 +24,18 @@ is "$("$QUORUMFS" get --json --recursive . 2>"$work/errors" | jq -r .key | sort 
   "alias frozen frozen/a frozen/b link one open" "get prints the keys that can be seen"
 has "$(cat "$work/errors")" "hidden: skipped" "and names the mount"
 is_empty "$("$QUORUMFS" get --json --recursive link/ link/key 2>/dev/null || true)" "no link leads get beneath a mount"
+passes "txn can check a key in a read-only bind mount" \
+  "$QUORUMFS" txn . check frozen/a "$(getfattr --only-values -n user.quorumfs.timestamp frozen/a)"
 
 umount frozen one hidden
 is "$(state)" "$before" "no key has changed"
+
+mount --bind frozen frozen && "$QUORUMFS" txn -q . put frozen/a new
+is "$? $(cat frozen/a)" "0 new" "a writable bind mount of a directory onto itself allows a change"
+umount frozen
+cd hidden/below && mount -t tmpfs none "$mnt/hidden" || exit 1
+fails_with 2 "mounted inside the store" "get refuses a working directory beneath a later mount" \
+  "$QUORUMFS" get --json --recursive .
+umount "$mnt/hidden"
 cd / && unmount_store
 finish
