@@ -32,7 +32,7 @@ typedef struct {
   CliStore *store;
   GPtrArray *given;  /* The paths that the request has, as the user gave them. Borrowed. */
   GByteArray *paths; /* The data of `request`. */
-  GPtrArray *keys;   /* The key of each path. */
+  GPtrArray *keys;   /* The result of find_target for each path. */
   QfsRpcMessage request;
   gboolean is_single; /* The user gave one path. */
   int status;
@@ -222,20 +222,23 @@ static void add_text(Dump *dump, const char *text) {
   g_byte_array_append(dump->paths, (const guint8 *)text, (guint)strlen(text) + 1);
 }
 
+/* Returns the key to which the path leads, or NULL after printing an error. The daemon follows the links, at
+ * its point in time, and would do so beneath a mount too. Only then must they be followed here as well. */
+static char *find_target(const CliPath *found, const char *path, gboolean is_live) {
+  if (!is_live || found->store->hidden->len == 0)
+    return g_strdup(found->key);
+  g_autoptr(CliPath) target = cli_find_in(found->store, path, CLI_PATH_FOLLOW);
+  return target != NULL ? g_strdup(target->key) : NULL;
+}
+
 /* Adds `path` to the request, or reports why it cannot be read. Returns FALSE if it is in another store
  * than the earlier ones. */
 static gboolean add_path(Dump *dump, const char *path, gboolean is_live) {
   g_autoptr(CliPath) found = cli_find(path, CLI_PATH_FOLLOW | CLI_PATH_KEEP_STORE_LINKS);
-  /* The daemon would follow a link beneath a mount. */
-  const gboolean has_hidden = found != NULL && is_live && found->store->hidden->len > 0;
-  if (has_hidden) {
-    cli_path_free(found);
-    found = cli_find(path, CLI_PATH_FOLLOW);
-  }
-  /* A working directory can lie beneath a later mount. */
-  if (found == NULL || cli_refuse_reserved(path, found->key) ||
-      (has_hidden && cli_store_hider(found->store, found->key) != NULL &&
-       cli_refuse_covered(found->store, found->key))) {
+  g_autofree char *target = found != NULL && !cli_refuse_reserved(path, found->key)
+                                ? find_target(found, path, is_live)
+                                : NULL;
+  if (target == NULL) {
     raise_status(dump, GET_ERROR);
     return TRUE;
   }
@@ -249,7 +252,7 @@ static gboolean add_path(Dump *dump, const char *path, gboolean is_live) {
   }
   g_autofree char *key = g_strconcat(found->key, g_str_has_suffix(path, "/") ? "/" : "", NULL);
   add_text(dump, key);
-  g_ptr_array_add(dump->keys, g_strdup(found->key));
+  g_ptr_array_add(dump->keys, g_steal_pointer(&target));
   g_ptr_array_add(dump->given, (gpointer)path);
   return TRUE;
 }

@@ -33,6 +33,21 @@ is "$(state)" "$before" "no key has changed"
 mount --bind frozen frozen && "$QUORUMFS" txn -q . put frozen/a new
 is "$? $(cat frozen/a)" "0 new" "a writable bind mount of a directory onto itself allows a change"
 umount frozen
+mount -t tmpfs none hidden/below && mount --bind hidden hidden || exit 1
+is "$("$QUORUMFS" get --json --recursive hidden/.. | jq -r 'select(.key == "hidden/below/key").value')" old \
+  "a mount that is covered itself hides nothing"
+umount hidden && umount hidden/below
+
+for version in 1 2; do mkdir v$version && echo $version | tee v$version/{a,b} >/dev/null; done
+ln -s v1 current && mount -t tmpfs none hidden || exit 1
+while [ ! -e "$work/stop" ]; do for version in 1 2; do ln -s v$version next && mv -T next current; done; done &
+switcher=$!
+mapfile -t pairs < <(printf 'current/a\ncurrent/b\n%.0s' {1..50})
+is "$(for _ in {1..10}; do "$QUORUMFS" get --json "${pairs[@]}" | jq -s 'map(.value) | unique | length'; done | sort -u)" 1 \
+  "get follows links at one point in time although the store has a mount"
+touch "$work/stop" && wait $switcher
+umount hidden
+
 cd hidden/below && mount -t tmpfs none "$mnt/hidden" || exit 1
 fails_with 2 "mounted inside the store" "get refuses a working directory beneath a later mount" \
   "$QUORUMFS" get --json --recursive .
