@@ -66,7 +66,8 @@ for host in a b a b; do
 done
 is "$seen" boook "they can read in turns under a shared lock"
 python3 -c 'import shutil, sys; shutil.copyfile(*sys.argv[1:])' "$a/turns" "$work/backup"
-is "$(tell b lock 'set 0 b' msync) $(tell b unlock)" "ok ok" "a program that copies the file between turns disturbs nobody"
+is "$(tell b lock 'set 0 b' msync) $(tell b unlock)" "ok ok" \
+  "a program that copies the file between turns disturbs nobody"
 tell a lock 'get 0' unlock 'set 0 A' >/dev/null
 fails_with 1 "Text file busy" "a change after the unlock excludes other hosts again" overwrite "$b/turns" 0
 is "$(tell a lock unlock) $(tell b lock 'get 0') $(tell b unlock)" "ok Aoo ok" "the next lock stores that change"

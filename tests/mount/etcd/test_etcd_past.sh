@@ -142,7 +142,8 @@ passes "and is not taken for corruption" "$QUORUMFS" status "$b"
 echo secret >"$a/secret" && revision=$(basename "$(present a)") && rm "$a/secret" && "$QUORUMFS" gc -q "$a" || exit 1
 is "$(cat "$at/$revision/secret")" secret "gc keeps the revisions that compact promises"
 "$QUORUMFS" config -q "$a" compact=0
-has "$("$QUORUMFS" gc --history "$a" 2>&1)" "earlier revisions stay readable" "with compact=0, gc --history says what stays"
+has "$("$QUORUMFS" gc --history "$a" 2>&1)" "earlier revisions stay readable" \
+  "with compact=0, gc --history says what stays"
 is "$(cat "$at/$revision/secret")" secret "and does not compact"
 "$QUORUMFS" config -q "$a" compact=1h
 has "$("$QUORUMFS" gc --history "$a" 2>&1)" "ended all earlier revisions" "otherwise it ends the revisions"

@@ -36,19 +36,23 @@ is "$(ls "$mnt/d")" g "and does not return a later one"
 in_directory() { # NAME BEFORE AFTER: runs the commands around a moment, and returns the directory to it.
   mkdir "$mnt/$1" && cd "$mnt/$1" && echo 0 >f && echo g >g && eval "$2" && rm g && eval "$3" && cd / || exit 1
   "$QUORUMFS" gc -q "$mnt"
-  "$QUORUMFS" undelete -q "$mnt/$1" --at "$("$QUORUMFS" undelete --list --json "$mnt/$1/g" | jq -r '.entries[0].at')" 2>/dev/null
+  moment=$("$QUORUMFS" undelete --list --json "$mnt/$1/g" | jq -r '.entries[0].at')
+  "$QUORUMFS" undelete -q "$mnt/$1" --at "$moment" 2>/dev/null
   echo "$? $(cd "$mnt/$1" && grep -r . | sort | xargs)"
 }
 later() { clock $((400 + $1 * 100)); }
 is "$(in_directory chmod 'sed -i s/0/1/ f && sed -i s/1/2/ f' 'chmod 600 f && rm f')" "0 f:2 g:g" \
   "earlier saves do not make a file count as displaced"
-is "$(in_directory new : 'echo 1 >new && sed -i s/1/2/ new && rm new')" "0 f:0 g:g" "a file that came later is not missed"
+is "$(in_directory new : 'echo 1 >new && sed -i s/1/2/ new && rm new')" "0 f:0 g:g" \
+  "a file that came later is not missed"
 moves='for n in 1 2 3; do mv p$n f && echo more >>f && later $n; done; rm f'
-is "$(in_directory appended 'echo later | tee p1 p2 p3 >/dev/null' "$moves")" "1 g:g" "an append does not hide a later rename"
+is "$(in_directory appended 'echo later | tee p1 p2 p3 >/dev/null' "$moves")" "1 g:g" \
+  "an append does not hide a later rename"
 removals='sed -i s/0/1/ f && for n in 4 5 6; do later $n && rm f && echo $n >f; done; rm f'
 is "$(in_directory removed : "$removals")" "1 g:g" "a file is reported if removed ones have displaced it"
 
-random_bytes 70000 >"$work/good" && random_bytes 70000 >"$work/bad" && "$QUORUMFS" put -q "$mnt/large" - <"$work/good" || exit 1
+random_bytes 70000 >"$work/good" && random_bytes 70000 >"$work/bad"
+"$QUORUMFS" put -q "$mnt/large" - <"$work/good" || exit 1
 for n in 7 8 9 10 11; do
   "$QUORUMFS" put -q "$mnt/large" - <"$work/bad" && later $n && sleep 1.1 # A pause ends a series of replacements.
 done

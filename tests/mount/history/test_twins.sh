@@ -38,7 +38,7 @@ is "$(for key in batch/*; do "$QUORUMFS" get --at previous "$key"; done 2>/dev/n
   "each has its previous value"
 
 find renewed -type f -exec touch -a {} +
-is "$(getfattr -n user.quorumfs.timestamp renewed/* | grep = | sort -u | wc -l)" 2 \
+is "$(getfattr -n user.quorumfs.timestamp renewed/* | grep '=' | sort -u | wc -l)" 2 \
   "the changelog's recipe gives each twin its own timestamp"
 cd /
 finish
