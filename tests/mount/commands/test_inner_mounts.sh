@@ -43,7 +43,8 @@ ln -s v1 current && mount -t tmpfs none hidden || exit 1
 while [ ! -e "$work/stop" ]; do for version in 1 2; do ln -s v$version next && mv -T next current; done; done &
 switcher=$!
 mapfile -t pairs < <(printf 'current/a\ncurrent/b\n%.0s' {1..50})
-is "$(for _ in {1..10}; do "$QUORUMFS" get --json "${pairs[@]}" | jq -s 'map(.value) | unique | length'; done | sort -u)" 1 \
+count_values() { "$QUORUMFS" get --json "${pairs[@]}" | jq -s 'map(.value) | unique | length'; }
+is "$(for _ in {1..10}; do count_values; done | sort -u)" 1 \
   "get follows links at one point in time although the store has a mount"
 touch "$work/stop" && wait $switcher
 umount hidden
