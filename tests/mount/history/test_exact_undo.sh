@@ -43,6 +43,8 @@ in_directory() { # NAME BEFORE AFTER: runs the commands around a moment, and ret
 later() { clock $((400 + $1 * 100)); }
 is "$(in_directory chmod 'sed -i s/0/1/ f && sed -i s/1/2/ f' 'chmod 600 f && rm f')" "0 f:2 g:g" \
   "earlier saves do not make a file count as displaced"
+is "$(in_directory again 'sed -i s/0/1/ f && rm f && echo 2 >f' 'chmod 600 f && rm f')" "0 f:2 g:g" \
+  "nor do those of an earlier file"
 is "$(in_directory new : 'echo 1 >new && sed -i s/1/2/ new && rm new')" "0 f:0 g:g" \
   "a file that came later is not missed"
 moves='for n in 1 2 3; do mv p$n f && echo more >>f && later $n; done; rm f'

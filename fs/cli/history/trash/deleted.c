@@ -505,7 +505,8 @@ static gboolean may_follow_displaced(const QfsDeleted *node, const QfsRecord *en
     const gint64 renamed_ns = qfs_trash_entry_time(node->entries->pdata[i]);
     if (attr->btime_ns <= renamed_ns && renamed_ns <= time_ns)
       return FALSE; /* It is the file of that rename. */
-    is_saved_by_rename = TRUE;
+    /* Earlier renames say nothing about a file that existed at the moment. */
+    is_saved_by_rename |= renamed_ns > time_ns || attr->btime_ns > time_ns;
   }
   return is_saved_by_rename;
 }
