@@ -29,13 +29,11 @@ fails_with 1 "Not a directory" "txn puts no file above a deletion whose timestam
   q txn --timestamps keep . <<<'{"key":"above","timestamp":"1","value":""}
 {"key":"above/key","timestamp":"9","delete":true}'
 
-if [ "$(id -u)" -eq 0 ]; then
+if needs_root "a user outside the file's group clears its set-group-ID bit"; then
   chmod 755 "$work" && cp "$QUORUMFS" "$work/quorumfs" && install -m 2666 -g 1002 /dev/null outside &&
     install -m 2666 -g 1003 /dev/null member || exit 1
   setpriv --reuid 1001 --regid 1001 --groups 1003 "$work/quorumfs" txn -q . put outside x put member x
   is "$(stat -c %a outside member | xargs)" "666 2666" "a user outside the file's group clears its set-group-ID bit"
-else
-  skip "a user outside the file's group clears its set-group-ID bit" "only root can act as another user"
 fi
 
 # Prints the verbs that the daemon accepts by ioctl. It walks the table until a number is no verb.
