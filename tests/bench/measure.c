@@ -337,8 +337,9 @@ static const Target *find_target(const char *text) {
 }
 
 static gboolean can(const Target *target, const char *operation) {
-  if (target->get == NULL)
-    return g_str_has_prefix(operation, "put");
+  if (target->remove == NULL)
+    return g_str_has_prefix(operation, "put") || g_str_has_prefix(operation, "get") ||
+           strcmp(operation, "fill") == 0 || strcmp(operation, "missing") == 0;
   if (strcmp(operation, "stat") == 0)
     return target->stat != NULL;
   if (strcmp(operation, "pread") == 0)

@@ -39,7 +39,7 @@ typedef struct {
 extern const Target target_file;
 extern const Target target_sqlite;
 extern const Target target_engine;
-extern const Target target_grpc; /* The gRPC target supports only `put`. */
+extern const Target target_grpc; /* The gRPC target supports only `put` and `get`. */
 #ifdef HAVE_HIREDIS
 extern const Target target_redis;
 #endif

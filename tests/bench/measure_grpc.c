@@ -1,6 +1,6 @@
-/* measure_grpc.c - the benchmark target for etcd with a plain gRPC client. It supports only
- * puts. A put is one transaction with one comparison and one write, which is a lower bound on
- * the cost of a put in the etcd engine. */
+/* measure_grpc.c - the benchmark target for etcd with a plain gRPC client. A put is one
+ * transaction with one comparison and one write, which is a lower bound on the cost of a put in
+ * the etcd engine. A get is one linearizable range read. */
 #include "measure.h"
 
 #include "cluster/etcd/client/etcd_messages.h"
@@ -12,6 +12,7 @@ typedef struct {
   Dialer *dialer;
   GrpcChannel *channel;
   gboolean is_answered, is_applied;
+  gssize found; /* The result of the last get. */
 } Client;
 
 static gpointer client_connect(const char *url) {
@@ -66,21 +67,49 @@ static GBytes *pack_put(const char *key, const char *value, gsize size) {
   return rpc_pack(&txn.base);
 }
 
+static void call(Client *client, const GrpcRequest *request) {
+  static const char *const no_metadata[] = {NULL};
+  client->is_answered = FALSE;
+  g_main_context_push_thread_default(client->context);
+  grpc_call(client->channel, request, no_metadata);
+  while (!client->is_answered)
+    g_main_context_iteration(client->context, TRUE);
+  g_main_context_pop_thread_default(client->context);
+}
+
 static gboolean client_put(gpointer connection, const char *key, const char *value, gsize size,
                            gboolean durable) {
-  static const char *const no_metadata[] = {NULL};
   Client *client = connection;
   g_autoptr(GBytes) message = pack_put(key, value, size);
   const GrpcRequest request = {
       .method = ETCD_METHOD("KV/Txn"), .message = message, .func = answered, .user_data = client};
-  client->is_answered = FALSE;
-  g_main_context_push_thread_default(client->context);
-  grpc_call(client->channel, &request, no_metadata);
-  while (!client->is_answered)
-    g_main_context_iteration(client->context, TRUE);
-  g_main_context_pop_thread_default(client->context);
+  call(client, &request);
   return client->is_applied;
 }
 
-const Target target_grpc = {
-    .name = "grpc", .connect = client_connect, .disconnect = client_disconnect, .put = client_put};
+static void got(const GrpcResult *result, gpointer user_data) {
+  Client *client = user_data;
+  RPC_AUTO Pb__RangeResponse *response = rpc_unpack(&pb__range_response__descriptor, result);
+  client->is_answered = TRUE;
+  if (response == NULL)
+    client->found = -2;
+  else
+    client->found = response->n_kvs > 0 ? (gssize)response->kvs[0]->value.len : -1;
+}
+
+static gssize client_get(gpointer connection, const char *key, char *buffer, gsize space) {
+  Client *client = connection;
+  Pb__RangeRequest range = PB__RANGE_REQUEST__INIT;
+  range.key = (ProtobufCBinaryData){strlen(key), (guint8 *)key};
+  g_autoptr(GBytes) message = rpc_pack(&range.base);
+  const GrpcRequest request = {
+      .method = ETCD_METHOD("KV/Range"), .message = message, .func = got, .user_data = client};
+  call(client, &request);
+  return client->found;
+}
+
+const Target target_grpc = {.name = "grpc",
+                            .connect = client_connect,
+                            .disconnect = client_disconnect,
+                            .put = client_put,
+                            .get = client_get};

@@ -85,9 +85,9 @@ def measure_all(given, work, mounts, client):
     archive, repository = os.path.join(work, "files.tar"), os.path.join(work, "repository")
     make_archive(archive, given.files)
     peers.run("git", "clone", "--bare", "--depth=1", "file://" + TOP, repository)
-    for peer in mounts:
+    for peer in [*mounts, client]:
         measure(given.build, peer, GET, "fill")
-    short = ([(GET, peer) for peer in mounts] + [(PUT, peer) for peer in mounts + [client]]) * 5
+    short = [(case, peer) for case in (GET, PUT) for peer in [*mounts, client]] * 5
     progress = Progress((len(short) + len(mounts)) * given.rounds)
     for case, peer in turns(short, given.rounds):
         figures[case.title].setdefault(peer.name, []).append(measure(given.build, peer, case)["median_us"])
@@ -124,7 +124,7 @@ def print_figures(figures):
         [""] + columns,
     )
     print()
-    ratios = [(GET.title, LEASES, EMBEDDED, " (target: 1.2)")]
+    ratios = [(GET.title, LEASES, EMBEDDED, " (target: 1.2)"), (GET.title, DEFAULT, GRPC, "")]
     ratios += [(PUT.title, own, GRPC, " (target: 1.5)") for own in (DEFAULT, LEASES)]
     ratios += [
         (title, own, other, "") for title in (CLONE, TAR) for own in (DEFAULT, LEASES) for other in (GLUSTER, EMBEDDED)
