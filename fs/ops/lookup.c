@@ -17,6 +17,9 @@
 
 #include <string.h>
 
+/* A directory is listed when this many lookups in it have missed the kernel's cache. */
+#define LOOKUPS_TO_LIST 8
+
 typedef struct {
   QfsCall call;
   fuse_ino_t handle_ino; /* For a lookup by file handle: the node ID to find, or 0. */
@@ -199,6 +202,27 @@ static void run_lookup(QfsCall *call) {
   }
 }
 
+static void listed_for_lookups(QfsRequest *request, gpointer fs) {
+  qfs_fs_request_end(fs, request); /* The listing only fills the engine's cache, so it may fail. */
+}
+
+/* Runs a lookup, and lists the start of a directory in which many names are looked up. The engine then
+ * knows its absent names, and reads the others from one replica instead of two. No lookup waits for
+ * that listing, which must pass all tombstones and await each timed-out write in the directory. */
+static void start_lookup(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  const guint64 directory = call->dir->st_ino;
+  const gboolean lists =
+      fs->sharing->has_replicas && g_atomic_int_add(&call->dir->lookups, 1) == LOOKUPS_TO_LIST - 1;
+  run_lookup(call);
+  if (!lists)
+    return;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, listed_for_lookups, fs);
+  request->key = qfs_dir_text(directory);
+  request->list.limit = fs->sharing->page_entries;
+  qfs_fs_submit(fs, request);
+}
+
 /* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
 
 static void find_by_number_done(QfsCall *call, QfsRequest *request) {
@@ -256,7 +280,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   if (qfs_control_owns_child(call->dir, name))
     qfs_control_lookup(call);
   else
-    run_lookup(call);
+    start_lookup(call);
 }
 
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {

@@ -143,6 +143,7 @@ typedef struct {
   guint64 offset; /* For an APPEND, the offset at which the line was written. */
   /* For a GET, the operations that wrote the returned bytes and the returned version. */
   guint seen_content, seen_version;
+  gboolean is_lookup; /* The GET may omit the tombstone of an absent key. */
 } SimOp;
 
 struct SimHistory {
