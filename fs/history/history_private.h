@@ -34,6 +34,11 @@ void history_forget(QfsFs *fs, fuse_ino_t ino, guint64 n);
  * name. */
 void history_reply_entry(QfsCall *call, guint64 snapshot, const QfsRecord *record,
                          gboolean is_cacheable);
+/* The same for a name that the kernel may cache for QFS_BRIEF_CACHE_S. */
+void history_reply_brief_entry(QfsCall *call, guint64 snapshot, const QfsRecord *record);
+/* Puts a small file into the page cache at its first open, which saves the READ. Call it before the
+ * reply to every open. */
+void history_prefill(QfsFs *fs, fuse_ino_t ino, const QfsRecord *record);
 /* Stores the file of inode `ino` in *out, with a new reference to its record. If the inode is
  * unknown, replies to `req` with ESTALE and returns FALSE. */
 gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out);

@@ -63,6 +63,14 @@ python3 -c 'import os, sys; file = os.open(sys.argv[1], os.O_RDWR); [os.pwrite(f
   "$mnt/log"
 passes "the kernel does not request security.capability before every in-place write" test $(($(asked) - before)) -lt 100
 
+mkdir "$mnt/.quorumfs/snapshots/s"
+lookups() { metric 'quorumfs_fuse_requests_total{operation="lookup"}'; }
+before=$(lookups)
+is "$(cat "$mnt"/.quorumfs/snapshots/s/new/{1..200})" "$(seq 200)" "the first reads in a snapshot return its values"
+passes "a first read in a snapshot does not look up the snapshot again" test $(($(lookups) - before)) -lt 500
+rmdir "$mnt/.quorumfs/snapshots/s"
+passes "a deleted snapshot is gone at once" test ! -e "$mnt/.quorumfs/snapshots/s/new/1"
+
 cat >"$work/chown.py" <<'END'
 import os, sys, time
 file = os.open(sys.argv[1], os.O_WRONLY)
