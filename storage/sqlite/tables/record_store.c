@@ -11,8 +11,6 @@
  */
 #include "storage/sqlite/tables/record_store.h"
 #include "storage/os/page_time.h"
-#include "storage/record/author.h"
-#include "storage/record/compression.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/tables/row.h"
 
@@ -88,71 +86,64 @@ static void count_row(QfsConnection *connection, const char *key, QfsCounted row
   }
 }
 
-/* Subtracts the bytes that compression saves in the key's row, which is about to be replaced or
- * deleted. */
-static gboolean uncount_saved_bytes(QfsConnection *connection, const char *key, QfsCounted row,
-                                    GError **error) {
-  guint64 *saved = &connection->counters.record_saved_bytes;
-  gboolean is_compressed;
-
-  if (*saved == 0 || row.kind != QFS_KIND_VALUE || row.value_bytes == 0)
-    return TRUE;
-  g_autoptr(QfsCursor) cursor =
-      qfs_row_find(connection, QFS_SQL_RECORD_FRAME, key, &is_compressed, error);
-  if (cursor == NULL)
-    return FALSE;
-  if (is_compressed) {
-    const void *frame = sqlite3_column_blob(cursor, 0);
-    const guint64 bytes = qfs_frame_saved_bytes(frame, (gsize)sqlite3_column_bytes(cursor, 0));
-    *saved -= MIN(*saved, bytes);
-  }
-  return TRUE;
+static QfsCounted noted_row(const QfsConnection *connection) {
+  return (QfsCounted){connection->noted.kind, connection->noted.value_bytes, connection->noted.seq};
 }
 
-static gboolean delete_row(QfsConnection *connection, const char *key, GError **error) {
-  sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_REMOVE, error);
+/* Runs a bound statement that describes the row of `key` in connection->noted. */
+static gboolean run_noting(QfsConnection *connection, sqlite3_stmt *statement, const char *key,
+                           GError **error) {
+  connection->noted = (QfsNotedRow){.key = key, .kind = -1};
+  return qfs_connection_run(connection, statement, error) &&
+         (!connection->noted.has_other_key || qfs_row_fail_bad_index(connection, "keys", error));
+}
 
+static gboolean run_on_key(QfsConnection *connection, QfsSql sql, const char *key, GError **error) {
+  sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
   if (statement == NULL)
     return FALSE;
   qfs_row_bind_key(statement, 1, key);
-  return qfs_connection_run(connection, statement, error);
+  return run_noting(connection, statement, key, error);
 }
 
-static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord *record,
-                          GError **error) {
-  sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
+/* Subtracts the row that the last statement has replaced or deleted, if there was one. */
+static void uncount_noted_row(QfsConnection *connection) {
+  guint64 *saved = &connection->counters.record_saved_bytes;
+  if (connection->noted.kind < 0)
+    return;
+  count_row(connection, connection->noted.key, noted_row(connection), -1);
+  *saved -= MIN(*saved, connection->noted.saved_bytes);
+}
 
-  if (statement == NULL)
+static gboolean remove_row(QfsConnection *connection, const char *key, GError **error) {
+  qfs_version_cache_forget(connection->versions, key);
+  if (!run_on_key(connection, QFS_SQL_RECORD_REMOVE, key, error))
     return FALSE;
-  const guint64 saved = qfs_row_bind(statement, 1, record, connection->compresses);
-  if (!qfs_connection_run(connection, statement, error))
-    return FALSE;
-  if (sqlite3_changes(connection->db) > 0)
-    connection->counters.record_saved_bytes += saved;
+  uncount_noted_row(connection);
   return TRUE;
 }
 
-/* Stores `record` unconditionally in place of the row that `old` describes. SQLite frees a page
+/* Stores `record` without verifying the old row, which a repair may be replacing. SQLite frees a page
  * when rows are removed from it, but not when they shrink. A row is therefore overwritten in place
  * only by a version of the same file that is not much smaller. Otherwise the old row is deleted,
  * and the record is inserted among other new rows. */
-static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsCounted old,
-                        GError **error) {
-  gboolean is_renewed = FALSE;
-  if (!uncount_saved_bytes(connection, record->key, old, error))
+static gboolean put_row(QfsConnection *connection, const QfsRecord *record, GError **error) {
+  sqlite3_stmt *put = qfs_connection_statement(connection, QFS_SQL_RECORD_PUT, error);
+  if (put == NULL)
     return FALSE;
-  if (old.kind == (int)record->kind) {
-    if (!write_row(connection, QFS_SQL_RECORD_PUT_SAME_KIND, record, error))
-      return FALSE;
-    is_renewed = sqlite3_changes(connection->db) > 0;
-  }
-  if (!is_renewed && ((old.kind >= 0 && !delete_row(connection, record->key, error)) ||
-                      !write_row(connection, QFS_SQL_RECORD_PUT, record, error)))
+  const guint64 saved = qfs_row_bind(put, 1, record, connection->compresses);
+  /* A tombstone rarely replaces a tombstone, so the first attempt would be in vain. */
+  if ((record->kind == QFS_KIND_TOMBSTONE && !remove_row(connection, record->key, error)) ||
+      !run_noting(connection, put, record->key, error))
     return FALSE;
-  const QfsCounted now = qfs_record_counted(record);
-  if (old.kind >= 0)
-    count_row(connection, record->key, old, -1);
-  count_row(connection, record->key, now, +1);
+  if (sqlite3_changes(connection->db) == 0 && (!remove_row(connection, record->key, error) ||
+                                               !run_noting(connection, put, record->key, error)))
+    return FALSE;
+  if (sqlite3_changes(connection->db) == 0) /* The index has a second entry for this key. */
+    return qfs_row_fail_bad_index(connection, "keys", error);
+  uncount_noted_row(connection);
+  count_row(connection, record->key, qfs_record_counted(record), +1);
+  connection->counters.record_saved_bytes += saved;
   qfs_version_cache_note(connection->versions, record);
   return TRUE;
 }
@@ -160,48 +151,9 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
 /* Reads the kind and value size of the key's row, without verifying its checksum. */
 static gboolean stored_count(QfsConnection *connection, const char *key, QfsCounted *out_stored,
                              GError **error) {
-  const QfsHead *known = qfs_version_cache_find(connection->versions, key);
-  gboolean row;
-
-  if (known != NULL) {
-    *out_stored = (QfsCounted){known->kind, known->value_bytes, known->seq};
-    return TRUE;
-  }
-  g_autoptr(QfsCursor) cursor = qfs_row_find(connection, QFS_SQL_RECORD_KIND, key, &row, error);
-
-  if (cursor == NULL)
+  if (!run_on_key(connection, QFS_SQL_RECORD_NOTE, key, error))
     return FALSE;
-  if (row) {
-    const char *dir = (const char *)sqlite3_column_text(cursor, 0);
-    const char *name = (const char *)sqlite3_column_text(cursor, 1);
-    g_autofree char *found = dir != NULL && name != NULL ? qfs_key_join(dir, name) : NULL;
-    if (g_strcmp0(found, key) != 0)
-      return qfs_row_fail_bad_index(connection, "keys", error);
-  }
-  *out_stored = (QfsCounted){.kind = -1};
-  if (!row)
-    return TRUE;
-  const QfsAttr attr = {.size = qfs_column_u64(cursor, 3), .holes = qfs_column_u64(cursor, 4)};
-  out_stored->seq = qfs_column_u64(cursor, 5);
-  out_stored->kind = (int)QFS_ROW_KIND(MAX(sqlite3_column_int(cursor, 2), 0));
-  out_stored->value_bytes = out_stored->kind == QFS_KIND_VALUE ? qfs_attr_stored(&attr) : 0;
-  const guint8 *xattrs = sqlite3_column_blob(cursor, 6);
-  if (out_stored->kind != QFS_KIND_TOMBSTONE && xattrs != NULL)
-    out_stored->value_bytes +=
-        qfs_stored_xattrs_net_size(xattrs, (gsize)sqlite3_column_bytes(cursor, 6));
-  return TRUE;
-}
-
-/* Stores `record` without verifying the old row, because repair uses this function to overwrite
- * corrupt rows. */
-static gboolean apply_by_force(QfsConnection *connection, const QfsRecord *record,
-                               QfsApplyResult *out_result, GError **error) {
-  QfsCounted old;
-
-  if (!stored_count(connection, record->key, &old, error) ||
-      !put_row(connection, record, old, error))
-    return FALSE;
-  *out_result = QFS_APPLY_APPLIED;
+  *out_stored = noted_row(connection);
   return TRUE;
 }
 
@@ -326,12 +278,12 @@ QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *st
                       qfs_record_counted(stored), FALSE};
 }
 
-static gboolean apply_by_rule(QfsConnection *connection, const QfsRecord *record,
-                              QfsApplyResult *out_result, GError **error) {
-  QfsVerdict verdict;
+static gboolean apply(QfsConnection *connection, const QfsRecord *record, gboolean force,
+                      QfsApplyResult *out_result, GError **error) {
+  QfsVerdict verdict = {.result = QFS_APPLY_APPLIED, .stores = TRUE};
 
-  if (!qfs_record_store_judge(&connection->base, record, &verdict, error) ||
-      (verdict.stores && !put_row(connection, record, verdict.stored, error)))
+  if ((!force && !qfs_record_store_judge(&connection->base, record, &verdict, error)) ||
+      (verdict.stores && !put_row(connection, record, error)))
     return FALSE;
   *out_result = verdict.result;
   return TRUE;
@@ -343,28 +295,12 @@ gboolean qfs_record_store_apply(QfsReplica *replica, const QfsRecord *record, gb
 
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
-  return qfs_connection_wrote(connection,
-                              force ? apply_by_force(connection, record, out_result, error)
-                                    : apply_by_rule(connection, record, out_result, error));
+  return qfs_connection_wrote(connection, apply(connection, record, force, out_result, error));
 }
 
 gboolean qfs_record_store_counted(QfsReplica *replica, const char *key, QfsCounted *out_stored,
                                   GError **error) {
   return stored_count(qfs_connection(replica), key, out_stored, error);
-}
-
-static gboolean remove_row(QfsConnection *connection, const char *key, GError **error) {
-  QfsCounted stored;
-
-  if (!stored_count(connection, key, &stored, error))
-    return FALSE;
-  qfs_version_cache_forget(connection->versions, key);
-  if (stored.kind < 0)
-    return TRUE;
-  if (!uncount_saved_bytes(connection, key, stored, error) || !delete_row(connection, key, error))
-    return FALSE;
-  count_row(connection, key, stored, -1);
-  return TRUE;
 }
 
 gboolean qfs_record_store_remove(QfsReplica *replica, const char *key, GError **error) {
