@@ -10,6 +10,7 @@
  * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/tables/record_store.h"
+#include "storage/os/activity.h"
 #include "storage/os/page_time.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/tables/row.h"
@@ -144,6 +145,7 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, GErr
   uncount_noted_row(connection);
   count_row(connection, record->key, qfs_record_counted(record), +1);
   connection->counters.record_saved_bytes += saved;
+  connection->timestamp_max = MAX(connection->timestamp_max, record->timestamp);
   qfs_version_cache_note(connection->versions, record);
   return TRUE;
 }
@@ -250,6 +252,36 @@ gboolean qfs_record_store_has_version(QfsReplica *replica, const char *key,
   return row != NULL && row->kind == (int)record->kind && row->timestamp == record->timestamp &&
          row->birth == record->birth && row->digest == record->digest &&
          row->tail_offset == record->tail_offset;
+}
+
+/* Reports progress for each row, because a large replica would otherwise pass for a hung disk. */
+static gboolean read_all_timestamps(QfsConnection *connection) {
+  g_autoptr(QfsCursor) cursor =
+      qfs_connection_statement(connection, QFS_SQL_RECORD_TIMESTAMPS, NULL);
+  gboolean has_row;
+  while (cursor != NULL && qfs_connection_step(connection, cursor, &has_row, NULL)) {
+    if (!has_row)
+      return TRUE;
+    connection->timestamp_max = MAX(connection->timestamp_max, qfs_column_u64(cursor, 0));
+    qfs_activity_advance(0);
+  }
+  return FALSE;
+}
+
+void qfs_record_store_bound_timestamps(QfsConnection *connection) {
+  if (connection->counters.timestamp_proof == qfs_counters_proof(&connection->counters)) {
+    connection->timestamp_max = connection->counters.timestamp_max;
+    connection->has_timestamp_max = TRUE;
+    return;
+  }
+  qfs_activity_begin(QFS_TASK_CHECKING, 0);
+  connection->has_timestamp_max = read_all_timestamps(connection);
+  qfs_activity_begin(QFS_TASK_NONE, 0);
+}
+
+guint64 qfs_record_store_timestamp_max(QfsReplica *replica) {
+  const QfsConnection *connection = qfs_connection(replica);
+  return connection->has_timestamp_max ? connection->timestamp_max : G_MAXUINT64;
 }
 
 gboolean qfs_record_store_last_seq(QfsReplica *replica, guint64 *out_seq, GError **error) {

@@ -714,7 +714,37 @@ static void test_failed_openings_damage_no_page(void) {
   disk_end(&disk);
 }
 
+/* Commits the version of "key" that the write `seq` has created. */
+static QfsApplyResult put_new_version(Disk *disk, guint64 timestamp, guint64 seq) {
+  const QfsReplicaOps *ops = disk->replica->ops;
+  g_autoptr(QfsRecord) record = qfs_record_new("key");
+  record->timestamp = timestamp;
+  record->birth = record->seq = seq;
+  record->kind = QFS_KIND_VALUE;
+  QfsApplyResult result = QFS_APPLY_SAME;
+  g_assert_true(ops->begin(disk->replica, NULL) &&
+                ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
+                ops->commit(disk->replica, TRUE, NULL));
+  return result;
+}
+
+/* A later write with a lower timestamp must lose. The first power failure moves the row into the
+ * tables. After the second, only the stored bound tells the replica that it must look at the row. */
+static void test_bound_on_timestamps(void) {
+  Disk disk = {0};
+  disk_begin(&disk, 1);
+  g_assert_true(put(&disk, "other", 1, TRUE));
+  g_assert_cmpint(put_new_version(&disk, 1000, 10), ==, QFS_APPLY_APPLIED);
+  for (guint64 seq = 11; seq <= 12; seq++) {
+    disk_lose_power(&disk);
+    g_assert_cmpint(put_new_version(&disk, 999, seq), ==, QFS_APPLY_SUPERSEDED);
+    g_assert_cmpuint(version(&disk, "key"), ==, 1000);
+  }
+  disk_end(&disk);
+}
+
 void add_storage_scenarios(void) {
+  harness_add("/storage/bound-on-timestamps", test_bound_on_timestamps);
   harness_add("/storage/failed-openings-damage-no-page", test_failed_openings_damage_no_page);
   harness_add("/storage/ignored-read-error-fails-the-transaction",
               test_ignored_read_error_fails_the_transaction);

@@ -6,6 +6,7 @@
 #include "storage/buffer/write_buffer_private.h"
 #include "storage/os/page_time.h"
 #include "storage/sqlite/tables/quarantine.h"
+#include "storage/sqlite/tables/record_store.h"
 #include <sys/stat.h>
 
 #define ROWS_IN_TABLES                                                                             \
@@ -986,6 +987,92 @@ static void older_versions_lose_after_cache_evictions(Fixture *fixture, gconstpo
   fixture->replica->ops->rollback(fixture->replica);
 }
 
+/* ---- Versions that are later than every row ---- */
+
+static int count_read(unsigned event, void *count, void *statement, void *sql) {
+  char *expanded = sqlite3_expanded_sql(statement);
+  *(guint *)count +=
+      g_str_has_prefix(expanded, "SELECT") && strstr(expanded, "name = 'key'") != NULL;
+  sqlite3_free(expanded);
+  return 0;
+}
+
+/* Counts the writer's queries for the row of "key" in *count, or stops if that is NULL. */
+static void count_reads(Fixture *fixture, guint *count) {
+  sqlite3_trace_v2(qfs_connection(qfs_buffer_of(fixture->replica)->tables)->db,
+                   count != NULL ? SQLITE_TRACE_STMT : 0, count_read, count);
+}
+
+static QfsApplyResult put_new_version(Fixture *fixture, guint64 timestamp, guint64 seq,
+                                      const char *text) {
+  g_autoptr(QfsRecord) record = value_of("key", timestamp, seq, text);
+  record->birth = seq;
+  return put(fixture->replica, record);
+}
+
+static void test_new_version_needs_no_query(Fixture *fixture, gconstpointer data) {
+  guint reads = 0;
+  count_reads(fixture, &reads);
+  for (guint i = 2; i < 5; i++) {
+    g_assert_cmpint(put_new_version(fixture, i, i, "new"), ==, QFS_APPLY_APPLIED);
+    flush_to_tables(fixture->replica);
+  }
+  count_reads(fixture, NULL);
+  g_assert_cmpuint(reads, ==, 0);
+}
+
+static void test_new_version_is_counted_once(Fixture *fixture, gconstpointer data) {
+  put_new_version(fixture, 2, 2, "old value");
+  flush_to_tables(fixture->replica);
+  put_new_version(fixture, 3, 3, "newer");
+  put_new_version(fixture, 4, 4, "new");
+  for (guint i = 0; i < 3; i++) {
+    g_assert_cmpuint(stats_of(fixture->replica).records, ==, 2);
+    g_assert_cmpuint(stats_of(fixture->replica).value_bytes, ==, strlen("1") + strlen("new"));
+    if (i == 1)
+      flush_to_tables(fixture->replica);
+  }
+}
+
+/* `data` is SQL that leaves the counters as an earlier release would have, or NULL. */
+static void test_new_version_loses_to_higher_timestamp(Fixture *fixture, gconstpointer data) {
+  put_new_version(fixture, G_MAXUINT64 - 1, 2, "future");
+  fixture_close(fixture);
+  if (data != NULL)
+    raw_sql(fixture, data);
+  for (guint i = 3; i < 5; i++) {
+    fixture_open(fixture);
+    g_assert_cmpint(put_new_version(fixture, 1000, 10 * i, "now"), ==, QFS_APPLY_SUPERSEDED);
+    put_text(fixture->replica, "other", i, i, "");
+    fixture_close(fixture);
+  }
+  fixture_open(fixture);
+}
+
+/* An earlier release raises a timestamp without changing the digest if it repairs a placeholder. */
+#define COMMIT_OF_EARLIER_RELEASE                                                                  \
+  "UPDATE meta SET value = 1 WHERE name = 'count_timestamp_max';"                                  \
+  "UPDATE meta SET value = value + 1 WHERE name = 'count_commits'"
+
+static void test_found_bound_is_stored_without_a_record(Fixture *fixture, gconstpointer data) {
+  put_new_version(fixture, 7, 2, "value");
+  fixture_close(fixture);
+  raw_sql(fixture, "DELETE FROM meta WHERE name GLOB 'count_timestamp_*'");
+  for (guint opening = 0; opening < 2; opening++) {
+    fixture_open(fixture);
+    QfsReplica *tables = qfs_buffer_of(fixture->replica)->tables;
+    const QfsConnection *connection = qfs_connection(tables);
+    const gboolean has_scanned = connection->statements[QFS_SQL_RECORD_TIMESTAMPS] != NULL;
+    g_assert_cmpint(has_scanned, ==, opening == 0);
+    g_assert_cmpuint(qfs_record_store_timestamp_max(tables), ==, 7);
+    begin(fixture->replica);
+    g_assert_true(fixture->replica->ops->record_remove(fixture->replica, "absent", NULL));
+    commit(fixture->replica);
+    fixture_close(fixture);
+  }
+  fixture_open(fixture);
+}
+
 /* ---- References to stored tails ---- */
 
 /* Deletes `key` as the store does, and returns the historical version. */
@@ -1211,6 +1298,13 @@ int main(int argc, char **argv) {
   FRONT("commit-is-visible-immediately", commit_is_visible_immediately);
   FRONT("last-writer-wins", last_writer_wins);
   FRONT("older-versions-lose-after-cache-evictions", older_versions_lose_after_cache_evictions);
+  FRONT("new-version-needs-no-query", test_new_version_needs_no_query);
+  FRONT("new-version-is-counted-once", test_new_version_is_counted_once);
+  FRONT("new-version-loses-to-higher-timestamp", test_new_version_loses_to_higher_timestamp);
+  g_test_add("/storage/write-buffer/outdated-timestamp-bound-is-not-used", Fixture,
+             COMMIT_OF_EARLIER_RELEASE, set_up, test_new_version_loses_to_higher_timestamp,
+             tear_down);
+  FRONT("found-bound-is-stored-without-a-record", test_found_bound_is_stored_without_a_record);
   FRONT("higher-seq-is-kept", higher_seq_is_kept);
   FRONT("intents-are-buffered", intents_are_buffered);
   FRONT("every-field-survives-replay", every_field_survives_replay);
