@@ -195,6 +195,29 @@ static void test_cache_ignores_an_unconfirmed_listing(void) {
   harness_free(harness);
 }
 
+/* One replica at a time returns to the row that the listing has seen replaced. */
+static void test_cache_confirms_no_outdated_row_for_a_change(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_with_cache(LARGE_CACHE, 1);
+    g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, node, "000"));
+    g_assert_cmpint(harness_put(harness, "000", "newer"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_node_set_all(3));
+    const guint64 digest = harness_row(harness, node, "000")->digest;
+    harness_kill(harness);
+    g_assert_true(harness_start(harness));
+    harness_wait_idle(harness, qfs_node_set_all(3));
+    g_assert_cmpuint(count_after(harness, "", NULL), ==, 1);
+    g_assert_null(qfs_record_cache_peek(harness->coordinator, "000"));
+    mem_disk_begin(harness->node[node].disk);
+    mem_disk_set_row(harness->node[node].disk, "000", old);
+    mem_disk_commit(harness->node[node].disk, TRUE);
+    g_assert_cmpint(harness_rename(harness, "000", "moved"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_node_set_all(3));
+    g_assert_cmpuint(harness_row(harness, node, "moved")->digest, ==, digest);
+    harness_free(harness);
+  }
+}
+
 static void test_cache_follows_a_repair(void) {
   Harness *harness = harness_with_cache(LARGE_CACHE, 2);
   g_assert_cmpuint(count_after(harness, "", NULL), ==, 2);
@@ -249,6 +272,8 @@ void add_listing_scenarios(void) {
   harness_add("/listing/cache/stays-within-its-limit", test_cache_stays_within_its_limit);
   harness_add("/listing/cache/ignores-an-unconfirmed-listing",
               test_cache_ignores_an_unconfirmed_listing);
+  harness_add("/listing/cache/confirms-no-outdated-row-for-a-change",
+              test_cache_confirms_no_outdated_row_for_a_change);
   harness_add("/listing/cache/follows-a-repair", test_cache_follows_a_repair);
   harness_add("/listing/cache/follows-a-view-change", test_cache_follows_a_view_change);
   harness_add("/listing/rmdir-succeeds-with-many-tombstones",
