@@ -170,18 +170,22 @@ QfsMessage *qfs_message_new_scan(QfsMessageType type, guint node, const QfsScanC
 
 #define U64 "%" G_GUINT64_FORMAT
 
+/* Two records are shown, because a new version may follow the historical copy of the old one. */
+#define DESCRIBED_RECORDS 2
+
 static void describe_rows(GString *text, const QfsMessage *m) {
-  if (m->records != NULL && m->records->len > 0) {
-    const QfsRecord *record = m->records->pdata[0];
+  const guint n_records = m->records != NULL ? m->records->len : 0;
+  for (guint i = 0; i < MIN(n_records, DESCRIBED_RECORDS); i++) {
+    const QfsRecord *record = m->records->pdata[i];
     g_string_append_printf(text, ", %s@" U64 ", ", record->key, record->timestamp);
     if (qfs_record_exists(record))
       g_string_append_printf(text, U64 " bytes", record->attr.size);
     else
       g_string_append(text, "tombstone");
     g_string_append_printf(text, ", write " U64, QFS_SEQ_COUNTER(record->seq));
-    if (m->records->len > 1)
-      g_string_append_printf(text, ", and %u more", m->records->len - 1);
   }
+  if (n_records > DESCRIBED_RECORDS)
+    g_string_append_printf(text, ", and %u more", n_records - DESCRIBED_RECORDS);
   for (guint i = 0; m->chunks != NULL && i < m->chunks->len; i++) {
     const QfsChunk *chunk = m->chunks->pdata[i];
     if (i == 0 ||

@@ -1377,7 +1377,32 @@ static void test_swept_chunks_wait_for_a_new_replica(void) {
   harness_free(harness);
 }
 
+static void test_old_version_travels_with_the_new_one(void) {
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  const guint64 snapshot = take_snapshot(harness, "before");
+  /* The first change after a snapshot also stores a row of its own. */
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  const guint sent = harness->sent[1][QFS_MESSAGE_APPLY];
+  g_assert_cmpint(harness_wait(harness, harness_append_request(key, "er")), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_APPLY] - sent, ==, 1);
+  harness_lose_power(harness, 0);
+  g_assert_true(harness_start(harness));
+  harness_assert_value(harness, key, "older");
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  get->snapshot = snapshot;
+  g_assert_cmpint(ask(harness, get)->status, ==, QFS_OK);
+  g_assert_cmpuint(get->record->attr.size, ==, strlen("old"));
+  qfs_request_free(get);
+  harness_free(harness);
+}
+
 void add_history_scenarios(void) {
+  harness_add("/history/old-version-travels-with-the-new-one",
+              test_old_version_travels_with_the_new_one);
   harness_add("/history/swept-chunks-wait-for-a-new-replica",
               test_swept_chunks_wait_for_a_new_replica);
   harness_add("/history/small-puts-do-not-reread-a-large-file",
