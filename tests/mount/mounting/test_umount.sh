@@ -94,6 +94,12 @@ or unmount it there with: nsenter -t $worker -m umount $mnt" \
   kill "$worker"
   wait "$worker" 2>/dev/null
 
+  mount_store || exit 1
+  touch "$mnt/bound" "$work/bound" && mount --bind "$mnt/bound" "$work/bound" && rm "$mnt/bound"
+  passes "umount does not take the bind mount of a deleted file for the store's last mount" \
+    "$QUORUMFS" umount "$work/bound"
+  unmount_store
+
   "$QUORUMFS" mount -o "store=$store" "$work/made" >/dev/null
   unshare -m --propagation private sleep 1000 &
   worker=$!
