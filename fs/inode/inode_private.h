@@ -14,6 +14,7 @@ struct QfsInodeState {
   GQueue dirty_dirs;
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
+  gint64 flush_due_us; /* When the latest timer for the times of directories was or is due. */
   /* Under lock: the daemon's own changes whose requests are in progress, those whose events are
    * ahead of their other effects, and the readers that wait for these, oldest first
    * (fs/inode/effects.h). */
