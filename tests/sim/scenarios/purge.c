@@ -1,5 +1,6 @@
 /* purge.c - tests the removal of tombstones and stray rows when delayed or duplicate
  * requests arrive afterwards (cluster/embedded/gc/tombstone_gc.c, strays.c, node_rpc.c). */
+#include "cluster/embedded/replication/sync_round.h"
 #include "cluster/engine_status.h"
 #include "harness.h"
 
@@ -311,7 +312,19 @@ static void test_future_tombstone_holds_up_no_other(void) {
   harness_free(harness);
 }
 
+static void test_requested_collection_awaits_no_delayed_round(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  const gint64 before_us = harness->now_us;
+  purge(harness, "key");
+  g_assert_cmpint(harness->now_us - before_us, <, QFS_SYNC_DELAY_US);
+  harness_free(harness);
+}
+
 void add_purge_scenarios(void) {
+  harness_add("/purge/requested-collection-awaits-no-delayed-round",
+              test_requested_collection_awaits_no_delayed_round);
   harness_add("/purge/future-tombstone-holds-up-no-other", test_future_tombstone_holds_up_no_other);
   harness_add("/purge/short-mount-collects-if-overdue", test_short_mount_collects_if_overdue);
   harness_add("/purge/intents-carry-no-durable-records", test_intents_carry_no_durable_records);
