@@ -153,7 +153,7 @@ SMALL_FILES = [
     overwrite("overwrite", "overwrite of one of many keys", "put"),
     overwrite("overwrite-8", "overwrite, 8 clients", "put", clients=8),
     overwrite("overwrite-sync", "overwrite and fsync", "put-durable", TENTH),
-    overwrite("replace", "write and rename over a key", "replace", TENTH),
+    overwrite("replace", "write and rename over a key", "replace"),
     access("create", "creation", FILE, Task(["$ACCESS create $M/t $N $N"], [holds()], has_tree=False)),
     access(
         "tar",
@@ -161,7 +161,7 @@ SMALL_FILES = [
         FILE,
         Task(["tar xf t.tar -C $M"], [holds()], ["$ACCESS create t $N $N; tar cf t.tar t"], has_tree=False),
     ),
-    change("append", "append", "$ACCESS append $M/t $N $COUNT", lines(f"{FILES} -size 2048c", "$COUNT"), TENTH),
+    change("append", "append", "$ACCESS append $M/t $N $COUNT", lines(f"{FILES} -size 2048c", "$COUNT")),
     change("chmod", "chmod -R", "chmod -R u+x $M/t", lines(f"{FILES} -perm -u+x")),
     # With its default options, passthrough_ll has no extended attributes.
     without_passthrough(
@@ -175,7 +175,7 @@ SMALL_FILES = [
     change("link", "hard link", "cp -al $M/t $M/u", lines("find $M/u -type f -links 2")),
     change("symlink", "symbolic link", "cp -rs $M/t $M/u", holds(tree="$M/u")),
     change("rename", "rename", "mkdir $M/u; mv $M/t/*/* $M/u", lines("ls $M/u")),
-    change("mkdir", "mkdir", "mkdir $M/u; cd $M/u; seq $COUNT | xargs mkdir", lines("ls $M/u", "$COUNT"), TENTH),
+    change("mkdir", "mkdir", "mkdir $M/u; cd $M/u; seq $COUNT | xargs mkdir", lines("ls $M/u", "$COUNT")),
     change("rm", "rm -r", "rm -r $M/t", GONE),
 ]
 
