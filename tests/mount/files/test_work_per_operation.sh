@@ -23,6 +23,11 @@ mount_store noatime,history=0 || exit 1
 mkdir "$mnt/another"
 is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "files in new directories are found after a remount"
 passes "creating a file in a directory from an earlier mount reads from the nodes" test "$(reads_to_fill old)" -ge 200
+for i in $(seq 8); do test -e "$mnt/new/first-$i"; done
+before=$(metric quorumfs_node_reads_total)
+for i in $(seq 200); do test -e "$mnt/new/absent-$i"; done
+passes "after a few lookups in a directory, its missing names need no node reads" \
+  test $(($(metric quorumfs_node_reads_total) - before)) -lt 100
 
 # written PYTHON: runs the Python code, and prints how many KiB the daemon wrote meanwhile.
 written() {

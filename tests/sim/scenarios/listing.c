@@ -218,6 +218,24 @@ static void test_cache_confirms_no_outdated_row_for_a_change(void) {
   }
 }
 
+static QfsStatus look_up(Harness *harness, const char *key) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  request->flags.get = QFS_GET_ATTRS;
+  return harness_wait(harness, request);
+}
+
+static void test_cache_answers_a_lookup_of_an_absent_name(void) {
+  Harness *harness = harness_with_cache(LARGE_CACHE, 2);
+  g_assert_cmpuint(count_after(harness, "", NULL), ==, 2);
+  harness->drops_reads = qfs_node_set_all(3);
+  g_assert_cmpint(look_up(harness, "absent"), ==, QFS_NOT_FOUND);
+  harness->drops_reads = 0;
+  g_assert_cmpint(harness_rename(harness, "000", "absent"), ==, QFS_OK);
+  g_assert_cmpint(look_up(harness, "absent"), ==, QFS_OK);
+  g_assert_cmpint(look_up(harness, "000"), ==, QFS_NOT_FOUND);
+  harness_free(harness);
+}
+
 static void test_cache_follows_a_repair(void) {
   Harness *harness = harness_with_cache(LARGE_CACHE, 2);
   g_assert_cmpuint(count_after(harness, "", NULL), ==, 2);
@@ -274,6 +292,8 @@ void add_listing_scenarios(void) {
               test_cache_ignores_an_unconfirmed_listing);
   harness_add("/listing/cache/confirms-no-outdated-row-for-a-change",
               test_cache_confirms_no_outdated_row_for_a_change);
+  harness_add("/listing/cache/answers-a-lookup-of-an-absent-name",
+              test_cache_answers_a_lookup_of_an_absent_name);
   harness_add("/listing/cache/follows-a-repair", test_cache_follows_a_repair);
   harness_add("/listing/cache/follows-a-view-change", test_cache_follows_a_view_change);
   harness_add("/listing/rmdir-succeeds-with-many-tombstones",
