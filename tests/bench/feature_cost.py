@@ -25,12 +25,14 @@ class Task:
     has_tree: bool = True  # The side starts with $N small files in $M/t.
     pause_s: float = SYNC_ROUNDS_S  # The time within which the daemon starts its background work.
     unmounts: bool = False  # An unmount counts as background work. It stores access times, for example.
+    later: Sequence[Step] = ()  # These steps do at once what the store would do days later. They are measured apart.
 
 
 @dataclass(frozen=True)
 class Cost:
     cpu_s: float  # The processor time of the clients and servers, with the background work.
     wall_s: float  # The time that the caller waits.
+    later_cpu_s: float | None = None  # The processor time of the steps in Task.later.
 
 
 def cpu_so_far(side: Side) -> float:
@@ -54,6 +56,14 @@ def await_idle(side: Side, pause_s: float) -> None:
             raise Failed(f"the servers are still busy after {BUSY_LIMIT_S} s")
 
 
+def later_cost_of(task: Task, side: Side) -> float:
+    await_idle(side, SYNC_ROUNDS_S)
+    before = cpu_so_far(side)
+    side.perform(task.later)
+    await_idle(side, SYNC_ROUNDS_S)
+    return cpu_so_far(side) - before
+
+
 def cost_of(task: Task, side: Side, units: float) -> Cost:
     """Starts `side`, and returns the mean cost of one of the `units` of `task`. No other side may be running."""
     side.start(task.has_tree)
@@ -68,7 +78,7 @@ def cost_of(task: Task, side: Side, units: float) -> Cost:
         side.unmount()
     cpu_s = cpu_so_far(side) - cpu_before
 
-    if task.unmounts and task.check:
+    if task.unmounts and (task.check or task.later):
         side.mount()
     side.perform(task.check)
-    return Cost(cpu_s / units, wall_s / units)
+    return Cost(cpu_s / units, wall_s / units, later_cost_of(task, side) / units if task.later else None)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 import report
 from feature_cost import Cost
-from feature_rows import PASSTHROUGH
+from feature_rows import ETCD_ITSELF, PASSTHROUGH
 
 OURS, BEFORE = "quorumfs", "before"
 
@@ -26,6 +26,10 @@ class Result:
 
     def wall_s(self, name: str = OURS) -> float:
         return statistics.fmean(cost.wall_s for cost in self.rounds[name])
+
+    def later_cpu_s(self) -> float | None:
+        costs = [cost.later_cpu_s for cost in self.rounds[OURS] if cost.later_cpu_s is not None]
+        return statistics.fmean(costs) if costs else None
 
     def fastest_peer(self) -> str:
         return min((name for name in self.rounds if name not in (OURS, BEFORE)), key=self.cpu_s)
@@ -53,18 +57,20 @@ def spread(result: Result) -> str:
 
 
 def cells(result: Result, results: list[Result]) -> dict[str, str]:
-    peer = result.fastest_peer()
+    peer, later_s = result.fastest_peer(), result.later_cpu_s()
     return {
         "row": result.row,
         "engine": result.engine,
         "size": f"{result.size:,} {result.size_unit}",
         "each": result.unit,
         "CPU µs": report.number(result.cpu_s() * 1e6),
+        "later µs": report.number(later_s and later_s * 1e6),
         "wall µs": report.number(result.wall_s() * 1e6),
         "fastest peer": peer,
         "CPU ×": report.number(result.ratio(peer)),
         "wall ×": report.number(result.wall_s() / result.wall_s(peer)),
         "× passthrough": report.number(result.ratio(PASSTHROUGH)),
+        "× etcd": report.number(result.ratio(ETCD_ITSELF)),
         "growth": report.number(growth(result, results)),
         "× before": report.number(result.ratio(BEFORE)),
         "range": spread(result),

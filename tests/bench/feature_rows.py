@@ -5,6 +5,7 @@ The scripts use the variables of feature_sides.py, and these:
     $N       the size: the number of files in the tree, or the KiB of a large file
     $COUNT   the number of units of the row, rounded up
     $ACCESS  the program of access.c
+    $MEASURE the program of measure.c
     $INPUT   a directory with the files `text` and `random`, of $N KiB each
     $TOP     the checkout
 
@@ -19,7 +20,7 @@ from feature_cost import Task
 from feature_sides import Etcd, Passthrough, Redis, Side, Step
 
 BOTH, EMBEDDED, ETCD = ("embedded", "etcd"), ("embedded",), ("etcd",)
-PASSTHROUGH = "passthrough"
+PASSTHROUGH, ETCD_ITSELF = "passthrough", "etcd itself"
 
 
 @dataclass(frozen=True)
@@ -35,6 +36,7 @@ class Rival:
     name: str
     task: Task
     side: type[Side] = Side
+    engines: Sequence[str] = BOTH
 
 
 @dataclass(frozen=True)
@@ -46,6 +48,7 @@ class Row:
     rivals: Sequence[Rival]
     engines: Sequence[str] = BOTH
     is_large: bool = False  # The size is that of one large file instead of a tree.
+    fills_trash: bool = False  # Each unit leaves a trash entry, whose discarding is measured too.
 
 
 FEW_CALLS = 5
@@ -100,12 +103,13 @@ start_engine: Step = methodcaller("start_engine")
 REMOUNT: list[Step] = [Side.unmount, mount]
 WARM = "ls -lR $M/t"
 GONE = "test ! -e $M/t"
+DISCARD_HISTORY = "$QFS gc --history $M; $QFS gc $M"
 
 # ---- File access. The same task runs on ext4 and on passthrough_ll. ----
 
 
 def access(id: str, title: str, unit: Unit, task: Task, is_large: bool = False, unmounts: bool = True) -> Row:
-    """An unmount is left out only where few files are read, since its fixed cost would hide that of the reads."""
+    """An unmount is left out only where few files are used, since its fixed cost would hide theirs."""
     task = replace(task, unmounts=unmounts, has_tree=task.has_tree and not is_large)
     return Row(id, title, unit, task, [Rival("ext4", task), Rival(PASSTHROUGH, task, Passthrough)], BOTH, is_large)
 
@@ -115,11 +119,12 @@ def read(id: str, title: str, unit: Unit, run: str, check: Sequence[Step] = (), 
 
 
 def change(id: str, title: str, run: str, check: str, unit: Unit = FILE) -> Row:
-    return access(id, title, unit, Task([run], [check], caches=[WARM]))
+    return access(id, title, unit, Task([run], [check], caches=[WARM]), unmounts=unit is FILE)
 
 
 def overwrite(id: str, title: str, mode: str, unit: Unit = FILE, clients: int = 1) -> Row:
-    return change(id, title, f"$ACCESS {mode} $M/t $N $COUNT 1 {clients}", holds(1, "$COUNT"), unit)
+    row = change(id, title, f"$ACCESS {mode} $M/t $N $COUNT 1 {clients}", holds(1, "$COUNT"), unit)
+    return replace(row, fills_trash=unit is FILE)
 
 
 def hot_get(id: str, title: str, clients: int) -> Row:
@@ -131,12 +136,20 @@ def without_passthrough(row: Row) -> Row:
     return replace(row, rivals=[rival for rival in row.rivals if rival.side is not Passthrough])
 
 
+def beside_etcd(operation: str, rows: Sequence[Row]) -> list[Row]:
+    """Adds a peer for the rows over etcd: one plain request from one client for each unit."""
+    task = Task([f"$GRPC {operation} --keys $N --count $COUNT"], [], ["$GRPC fill --keys $N"], has_tree=False)
+    return [replace(row, rivals=[*row.rivals, Rival(ETCD_ITSELF, task, Etcd, ETCD)]) for row in rows]
+
+
+IDLE_S = 2.5  # Within this time after the last write, the nodes record that the store is idle.
+EDIT = Task(["echo new >$M/t/d0/k0"], ["grep -qx new $M/t/d0/k0"], caches=[WARM, f"sleep {IDLE_S}"], pause_s=IDLE_S)
 LIST = "ls -lR $M/t >out"
 LISTED = lines("grep ' 1024 .* k' out")
 WIDE = ["mkdir $M/t; cd $M/t; seq -f k%.0f $N | xargs truncate -s 1024"]
 FILES = "find $M/t -type f"
 
-SMALL_FILES = [
+READS = [
     hot_get("get-hot", "get of a cached key", 1),
     hot_get("get-hot-8", "get of a cached key, 8 clients", 8),
     read("get-cold", "first get, in random order", FILE, holds()),
@@ -150,6 +163,10 @@ SMALL_FILES = [
         FILE,
         Task([LIST], [LISTED], WIDE, REMOUNT, has_tree=False, pause_s=0),
     ),
+]
+
+CHANGES = [
+    access("edit-idle", "one edit in an idle store", ONCE, EDIT, unmounts=False),
     overwrite("overwrite", "overwrite of one of many keys", "put"),
     overwrite("overwrite-8", "overwrite, 8 clients", "put", clients=8),
     overwrite("overwrite-sync", "overwrite and fsync", "put-durable", TENTH),
@@ -178,6 +195,8 @@ SMALL_FILES = [
     change("mkdir", "mkdir", "mkdir $M/u; cd $M/u; seq $COUNT | xargs mkdir", lines("ls $M/u", "$COUNT")),
     change("rm", "rm -r", "rm -r $M/t", GONE),
 ]
+
+SMALL_FILES = beside_etcd("get", READS) + beside_etcd("put", CHANGES)
 
 
 def write_large(kind: str) -> str:
@@ -469,7 +488,7 @@ BULK_COMMANDS = [
         "gc",
         "gc of a deleted tree and its history",
         FILE,
-        Task(["$QFS gc --history $M; $QFS gc $M"], ["! $QFS undelete $M/t", GONE], [REMOVE]),
+        Task([DISCARD_HISTORY], ["! $QFS undelete $M/t", GONE], [REMOVE]),
         [Rival("rm -r", Task([REMOVE], [GONE]))],
     ),
     Row(

@@ -10,6 +10,7 @@ directory, with these variables and those that it is given:
     $TARGET   the mount point of a second store, after mount_target()
     $REDIS    redis-cli with the address of the server
     $ETCDCTL  etcdctl with the address of the server
+    $GRPC     the program of measure.c with the address of etcd
 """
 
 import base64
@@ -225,6 +226,7 @@ class Etcd(Side):
         member = EtcdMember(str(self.data), None)
         self.start_helper(member)
         self.environment.update(ETCDCTL_API="3", ETCDCTL="etcdctl --command-timeout 10m --endpoints " + member.urls[0])
+        self.environment["GRPC"] = f"{self.environment['MEASURE']} grpc:{member.urls[0]}"
         for directory in self.root.glob("t/*"):
             pairs = [(bytes(path.relative_to(self.root)), path.read_bytes()) for path in directory.iterdir()]
             puts = [{"key": base64.b64encode(k).decode(), "value": base64.b64encode(v).decode()} for k, v in pairs]

@@ -21,7 +21,7 @@ import peers
 import report
 from feature_cost import Cost, cost_of
 from feature_report import BEFORE, OURS, Result, print_results
-from feature_rows import GROUPS, Rival, Row
+from feature_rows import DISCARD_HISTORY, GROUPS, Rival, Row
 from feature_sides import Embedded, Failed, OverEtcd, Passthrough, Side
 from measuring import turns
 
@@ -37,10 +37,15 @@ class Engine:
     files: int  # The usual size of a tree.
     kib: int  # The usual size of a large file.
     max_kib: float = math.inf
+    # The fixed cost of an unmount or a garbage collection would hide the cost of so few files.
+    has_few_files: bool = False
 
 
 # Without an object store, a file in etcd holds at most 8 MiB.
-ENGINES = {"embedded": Engine(Embedded, 1000, 20 * 1024), "etcd": Engine(OverEtcd, 50, 800, max_kib=800)}
+ENGINES = {
+    "embedded": Engine(Embedded, 1000, 20 * 1024),
+    "etcd": Engine(OverEtcd, 50, 800, max_kib=800, has_few_files=True),
+}
 
 
 def size_of(row: Row, engine: Engine, scale: float) -> int:
@@ -72,6 +77,7 @@ def measure(given: argparse.Namespace, work: Path, row: Row, size: int, rival: R
         "BUILD": rival.name,
         "QFS": given.before if rival.name == BEFORE else given.build / "quorumfs",
         "ACCESS": given.build / "tests/bench/access",
+        "MEASURE": given.build / "tests/bench/measure",
         "TOP": TOP,
         "N": size,
         "COUNT": math.ceil(units),
@@ -81,11 +87,21 @@ def measure(given: argparse.Namespace, work: Path, row: Row, size: int, rival: R
         return cost_of(rival.task, side, units)
 
 
+def sides_of(row: Row, engine: str, builds: list[str]) -> list[Rival]:
+    """Returns the builds, and the peers that apply to this engine."""
+    has_few_files = ENGINES[engine].has_few_files and not row.is_large
+    task = dataclasses.replace(row.task, later=[DISCARD_HISTORY]) if row.fills_trash and not has_few_files else row.task
+    sides = [Rival(name, task, ENGINES[engine].side) for name in builds]
+    sides += [rival for rival in row.rivals if engine in rival.engines]
+    if has_few_files:
+        return [dataclasses.replace(side, task=dataclasses.replace(side.task, unmounts=False)) for side in sides]
+    return sides
+
+
 def measure_row(given: argparse.Namespace, work: Path, row: Row, engine: str, size: int) -> Result:
     """Measures the builds and the peers in turn. Raises Failed if one of them fails."""
-    builds = [Rival(name, row.task, ENGINES[engine].side) for name in ([OURS, BEFORE] if given.before else [OURS])]
     result = Result(row.id, engine, size, "KiB" if row.is_large else "files", row.unit.name)
-    for rival in turns([*builds, *row.rivals], given.rounds):
+    for rival in turns(sides_of(row, engine, [OURS, BEFORE] if given.before else [OURS]), given.rounds):
         try:
             result.rounds.setdefault(rival.name, []).append(measure(given, work, row, size, rival))
         except (Failed, OSError, peers.Unavailable, subprocess.SubprocessError) as error:

@@ -60,6 +60,9 @@ chmod +x "$work/silent"
 output=$(features --only get --size usual --before "$work/silent")
 is "$? $(grep -c '^get ' <<<"$output")" "1 0" "features.py gives no figure for a get that prints nothing"
 has "$output" "failed: get, embedded, size 20: before:" "features.py names the row and the build that failed"
+features --only overwrite --size usual --json "$work/figures.json" >/dev/null
+is "$(jq -c '.results[0].rounds | [.quorumfs[0].later_cpu_s > 0, .ext4[0].later_cpu_s]' "$work/figures.json")" \
+  "[true,null]" "features.py measures the later cost of a trash entry"
 output=$(features --only nothing)
 is $? 2 "features.py refuses an unknown row"
 has "$output" "no such row" "features.py says that the row is unknown"
