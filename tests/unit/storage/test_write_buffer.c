@@ -616,14 +616,14 @@ static void log_size_is_bounded(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 500, 500, "few");
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
   assert_in_tables(fixture, long_one);
-  for (guint i = 501; i <= 660; i++) {
+  for (guint i = 501; i <= 730; i++) {
     text[0] = (char)('a' + i % 2);
     put_text(fixture->replica, "k", i, i, text);
   }
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
   g_autofree char *value =
       raw_text(&(Fixture){.dir = fixture->dir}, "select timestamp from record where name = 'k'");
-  g_assert_cmpstr(value, ==, "660");
+  g_assert_cmpstr(value, ==, "730");
 }
 
 static void put_as(Fixture *fixture, const char *key, guint64 timestamp, const char *text,
