@@ -9,6 +9,11 @@
  * etcd's default of 128 operations in a transaction. */
 #define FILES_MAX 32
 #define BYTES_MAX QFS_INLINE_MAX
+/* A directory is listed at this many lookups. That is repeated only after MISSES_PERIOD more,
+ * because the directory was then too large for the request or for the cache. */
+#define MISSES_TO_LIST 3
+#define MISSES_PERIOD 4096
+#define DIRECTORIES_MAX 4096
 
 static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
@@ -16,11 +21,13 @@ static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
 
 void etcd_read_ahead_init(EtcdReadAhead *ahead, EtcdMirror *mirror) {
   *ahead = (EtcdReadAhead){.mirror = mirror,
-                           .unread = g_tree_new_full(compare_keys, NULL, g_free, NULL)};
+                           .unread = g_tree_new_full(compare_keys, NULL, g_free, NULL),
+                           .misses = g_hash_table_new(NULL, NULL)};
 }
 
 void etcd_read_ahead_clear(EtcdReadAhead *ahead) {
   g_tree_unref(ahead->unread);
+  g_hash_table_unref(ahead->misses);
 }
 
 void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record) {
@@ -33,18 +40,53 @@ void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record) 
   g_tree_replace(ahead->unread, g_strdup(tail.text), GSIZE_TO_POINTER(size));
 }
 
+gboolean etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory) {
+  if (g_hash_table_size(ahead->misses) >= DIRECTORIES_MAX)
+    g_hash_table_remove_all(ahead->misses);
+  const gpointer key = GSIZE_TO_POINTER(directory);
+  const guint count = GPOINTER_TO_UINT(g_hash_table_lookup(ahead->misses, key)) + 1;
+  g_hash_table_insert(ahead->misses, key, GUINT_TO_POINTER(count));
+  return count % MISSES_PERIOD == MISSES_TO_LIST;
+}
+
+void etcd_read_ahead_take_listing(EtcdReadAhead *ahead, const EtcdReply *reply, guint range,
+                                  const char *table) {
+  const EtcdRow *row;
+  if (etcd_row(reply, range, ETCD_LOOKUP_NAMES_MAX) != NULL)
+    return;
+  etcd_mirror_learn_directory(ahead->mirror, reply, range, table);
+  for (guint i = 0; (row = etcd_row(reply, range, i)) != NULL; i++) {
+    gboolean is_whole;
+    g_autoptr(QfsRecord) record =
+        etcd_record_decode(etcd_key_file(row->key), row->value, NULL, row->revision, &is_whole);
+    if (record != NULL && !is_whole)
+      etcd_read_ahead_note_listed(ahead, record);
+  }
+}
+
+/* Returns the unread file that follows `tail` in its directory, or else the first one there. */
+static GTreeNode *next_unread(const EtcdReadAhead *ahead, const char *tail) {
+  g_autofree char *table = g_strndup(tail, (gsize)(strrchr(tail, '/') + 1 - tail));
+  GTreeNode *node = g_tree_upper_bound(ahead->unread, tail);
+  if (node == NULL || !g_str_has_prefix(g_tree_node_key(node), table))
+    node = g_tree_upper_bound(ahead->unread, table);
+  return node != NULL && g_str_has_prefix(g_tree_node_key(node), table) ? node : NULL;
+}
+
 void etcd_read_ahead_choose(EtcdReadAhead *ahead, const char *key, GPtrArray *keys) {
   const EtcdKey tail = etcd_file_key(ETCD_TAILS, key);
   if (!g_tree_remove(ahead->unread, tail.text))
     return;
-  if (ahead->directory != qfs_key_dir(key)) {
+  const guint misses =
+      GPOINTER_TO_UINT(g_hash_table_lookup(ahead->misses, GSIZE_TO_POINTER(qfs_key_dir(key))));
+  if (ahead->directory != qfs_key_dir(key) && misses < MISSES_TO_LIST) {
     ahead->directory = qfs_key_dir(key);
     return;
   }
   gsize bytes = 0;
   for (guint i = 0; i < FILES_MAX; i++) {
-    GTreeNode *node = g_tree_upper_bound(ahead->unread, tail.text);
-    if (node == NULL || qfs_key_dir(etcd_key_file(g_tree_node_key(node))) != ahead->directory)
+    GTreeNode *node = next_unread(ahead, tail.text);
+    if (node == NULL)
       return;
     bytes += GPOINTER_TO_SIZE(g_tree_node_value(node));
     if (bytes > BYTES_MAX)

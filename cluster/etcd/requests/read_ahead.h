@@ -4,6 +4,9 @@
  * `grep -r` would therefore need an extra request to open each file. From the second such file of a
  * directory on, that request also fetches the data of the files that were listed after it.
  *
+ * A lookup that the mirror cannot answer costs a request too. The third such lookup in a directory
+ * therefore lists it. If it is small, the mirror then knows all of its names, and the absent ones.
+ *
  * This module only names keys, and an outdated name wastes one read. Their values go into the
  * mirror, where the watch keeps them current like all others.
  *
@@ -18,8 +21,12 @@ typedef struct {
   EtcdMirror *mirror;
   /* Maps the keys in ETCD_TAILS of listed files, until they are fetched, to the size of their data. */
   GTree *unread;
-  guint64 directory; /* The directory of the listed file whose data was last missing. */
+  guint64 directory;  /* The directory of the listed file whose data was last missing. */
+  GHashTable *misses; /* Maps a directory's number to its count of unanswered lookups. */
 } EtcdReadAhead;
+
+/* The most names that a lookup lists. */
+#define ETCD_LOOKUP_NAMES_MAX 512
 
 /* These functions initialize the state, which borrows `mirror`, and free its memory. */
 void etcd_read_ahead_init(EtcdReadAhead *ahead, EtcdMirror *mirror);
@@ -27,6 +34,12 @@ void etcd_read_ahead_clear(EtcdReadAhead *ahead);
 
 /* Records that a listing has shown `record` without its inline data. */
 void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record);
+/* Records that the mirror could not answer a lookup in `directory`. Returns TRUE if the lookup should
+ * also list that directory. */
+gboolean etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory);
+/* Caches the listing of the prefix `table` that is result number `range` of `reply`. */
+void etcd_read_ahead_take_listing(EtcdReadAhead *ahead, const EtcdReply *reply, guint range,
+                                  const char *table);
 /* Appends to `keys` the etcd keys, as new strings, to fetch together with the inline data of the
  * file `key`. */
 void etcd_read_ahead_choose(EtcdReadAhead *ahead, const char *key, GPtrArray *keys);

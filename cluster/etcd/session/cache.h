@@ -49,3 +49,10 @@ const EtcdSlot *etcd_cache_get(EtcdCache *cache, const char *key);
 /* Stores a new reference to `value` (NULL for an absent key), and evicts entries until the cache
  * is within its limit. */
 void etcd_cache_put(EtcdCache *cache, const char *key, GBytes *value, gint64 revision);
+
+/* The siblings of a key are those that equal it up to its last slash. A mark says that the cache has
+ * all siblings that exist, and it goes when one of them is evicted. These functions set, remove and
+ * return the mark for the siblings of `key`. A mark is an entry without a value. */
+void etcd_cache_mark_whole(EtcdCache *cache, const char *key, gint64 revision);
+void etcd_cache_unmark_whole(EtcdCache *cache, const char *key);
+const EtcdSlot *etcd_cache_get_whole(EtcdCache *cache, const char *key);
