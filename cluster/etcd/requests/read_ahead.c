@@ -9,9 +9,13 @@
  * etcd's default of 128 operations in a transaction. */
 #define FILES_MAX 32
 #define BYTES_MAX QFS_INLINE_MAX
-/* A directory is listed at this many lookups. That is repeated only after MISSES_PERIOD more,
- * because the directory was then too large for the request or for the cache. */
-#define MISSES_TO_LIST 3
+/* etcd does not say how large a directory is before it has read its whole index, and a listing that
+ * reaches its limit is wasted. The limit therefore grows with the lookups that have already needed
+ * a request, each of which costs about as much as 200 listed names. The attempts start again after
+ * MISSES_PERIOD lookups, because the directory may have shrunk. */
+#define FIRST_LISTING_MISSES 8
+#define SECOND_LISTING_MISSES 32
+#define NAMES_PER_MISS 16
 #define MISSES_PERIOD 4096
 #define DIRECTORIES_MAX 4096
 
@@ -40,20 +44,20 @@ void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record) 
   g_tree_replace(ahead->unread, g_strdup(tail.text), GSIZE_TO_POINTER(size));
 }
 
-gboolean etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory) {
+guint etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory) {
   if (g_hash_table_size(ahead->misses) >= DIRECTORIES_MAX)
     g_hash_table_remove_all(ahead->misses);
   const gpointer key = GSIZE_TO_POINTER(directory);
   const guint count = GPOINTER_TO_UINT(g_hash_table_lookup(ahead->misses, key)) + 1;
   g_hash_table_insert(ahead->misses, key, GUINT_TO_POINTER(count));
-  return count % MISSES_PERIOD == MISSES_TO_LIST;
+  const guint misses = count % MISSES_PERIOD;
+  const gboolean lists = misses == FIRST_LISTING_MISSES || misses == SECOND_LISTING_MISSES;
+  return lists ? misses * NAMES_PER_MISS : 0;
 }
 
 void etcd_read_ahead_take_listing(EtcdReadAhead *ahead, const EtcdReply *reply, guint range,
                                   const char *table) {
   const EtcdRow *row;
-  if (etcd_row(reply, range, ETCD_LOOKUP_NAMES_MAX) != NULL)
-    return;
   etcd_mirror_learn_directory(ahead->mirror, reply, range, table);
   for (guint i = 0; (row = etcd_row(reply, range, i)) != NULL; i++) {
     gboolean is_whole;
@@ -79,7 +83,7 @@ void etcd_read_ahead_choose(EtcdReadAhead *ahead, const char *key, GPtrArray *ke
     return;
   const guint misses =
       GPOINTER_TO_UINT(g_hash_table_lookup(ahead->misses, GSIZE_TO_POINTER(qfs_key_dir(key))));
-  if (ahead->directory != qfs_key_dir(key) && misses < MISSES_TO_LIST) {
+  if (ahead->directory != qfs_key_dir(key) && misses < FIRST_LISTING_MISSES) {
     ahead->directory = qfs_key_dir(key);
     return;
   }

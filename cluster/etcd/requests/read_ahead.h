@@ -4,8 +4,9 @@
  * `grep -r` would therefore need an extra request to open each file. From the second such file of a
  * directory on, that request also fetches the data of the files that were listed after it.
  *
- * A lookup that the mirror cannot answer costs a request too. The third such lookup in a directory
- * therefore lists it. If it is small, the mirror then knows all of its names, and the absent ones.
+ * A lookup that the mirror cannot answer costs a request too. After several such lookups in a
+ * directory, one of these requests also lists it. If it has at most 512 names, the mirror then knows
+ * all of them, and therefore also the absent ones.
  *
  * This module only names keys, and an outdated name wastes one read. Their values go into the
  * mirror, where the watch keeps them current like all others.
@@ -25,19 +26,16 @@ typedef struct {
   GHashTable *misses; /* Maps a directory's number to its count of unanswered lookups. */
 } EtcdReadAhead;
 
-/* The most names that a lookup lists. */
-#define ETCD_LOOKUP_NAMES_MAX 512
-
 /* These functions initialize the state, which borrows `mirror`, and free its memory. */
 void etcd_read_ahead_init(EtcdReadAhead *ahead, EtcdMirror *mirror);
 void etcd_read_ahead_clear(EtcdReadAhead *ahead);
 
 /* Records that a listing has shown `record` without its inline data. */
 void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record);
-/* Records that the mirror could not answer a lookup in `directory`. Returns TRUE if the lookup should
- * also list that directory. */
-gboolean etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory);
-/* Caches the listing of the prefix `table` that is result number `range` of `reply`. */
+/* Records that the mirror could not answer a lookup in `directory`. Returns how many names of that
+ * directory the lookup's request should list, which is usually 0. */
+guint etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory);
+/* Caches result number `range` of `reply`, which has all keys with the prefix `table`. */
 void etcd_read_ahead_take_listing(EtcdReadAhead *ahead, const EtcdReply *reply, guint range,
                                   const char *table);
 /* Appends to `keys` the etcd keys, as new strings, to fetch together with the inline data of the

@@ -34,7 +34,9 @@ typedef struct {
   EtcdCall *call;
   GPtrArray *records; /* Owns the records that were read for the current decision. */
   GPtrArray *wanted;  /* The keys that are being fetched from etcd. */
-  EtcdKey listed;     /* The prefix that is being listed along with them, or an empty string. */
+  /* The prefix that is being listed along with them, unless the limit on its names is 0. */
+  EtcdKey listed;
+  guint listed_max;
   EtcdFuture *fetch;
   /* The numbers allocated for new files. They are reused if the request has to be decided again in
    * the same session. The current run has asked for `n_numbers` of them. */
