@@ -72,7 +72,26 @@ static const Hidden *oldest(const EtcdVisibility *visibility) {
   return visibility->hidden.head != NULL ? visibility->hidden.head->data : NULL;
 }
 
+/* Returns TRUE while a host whose session has ended may still be using its read permits. */
+static gboolean await_ended_holders(EtcdMirror *mirror) {
+  const gint64 now_us = etcd_now_us(mirror->io);
+  gboolean waits = FALSE;
+  ETCD_FOR_EACH (holder, mirror, ETCD_PERMIT_HOLDERS) {
+    if (etcd_mirror_find(mirror, etcd_key(ETCD_GUARDS, etcd_session_of(holder->key)).text) != NULL)
+      continue;
+    if (holder->first_us == 0)
+      ((EtcdSlot *)holder)->first_us = now_us;
+    if (now_us < holder->first_us + ETCD_PERMIT_GRACE_US)
+      waits = TRUE;
+    else
+      etcd_mirror_remove(mirror, holder);
+  }
+  return waits;
+}
+
 void etcd_visibility_step(EtcdVisibility *visibility) {
+  if (await_ended_holders(visibility->session->mirror))
+    return;
   for (const Hidden *hidden; (hidden = oldest(visibility)) != NULL;) {
     if (awaited(visibility, hidden) != 0) {
       etcd_mirror_reach(visibility->session->mirror, G_MAXINT64);

@@ -15,7 +15,9 @@ typedef struct {
   gint64 revision;
   gint64 seen_us;   /* When this host received the value. Set only for keys under ETCD_HOSTS. */
   gint64 remove_us; /* Earliest time at which etcd_mirror_remove sends another request. */
-  gint64 first_us;  /* When a key of ETCD_TURNS came first in its queue, or 0. */
+  /* When a key of ETCD_TURNS came first in its queue, or one of ETCD_PERMIT_HOLDERS was first seen
+   * without its session. It is 0 before that. */
+  gint64 first_us;
   GList link;
   char key[];
 } EtcdSlot;

@@ -30,10 +30,6 @@ costs() {
   before=$(requests "$1") && "${@:3}" >/dev/null && cost=$(($(requests "$1") - before)) &&
     [ "$cost" -le "$2" ]
 }
-# cheap NAME HOST MOST COMMAND...: runs the command once to fill the caches, and then measures it.
-cheap() {
-  if "${@:4}" && costs "${@:2}"; then ok "$1"; else not_ok "$1" "${cost:-no} requests"; fi
-}
 # least_cost HOST COMMAND...: prints the number of requests that the command needs. Background work
 # adds requests at any time, so this takes the minimum of 20 runs, less the cost of measuring.
 least_cost() {
@@ -55,6 +51,8 @@ mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
 is "$(least_cost b open_once "$work/b/1/2/3/f")" 1 "an open costs one etcd request at any directory depth"
 is "$(least_cost b write_once "$work/b/1/2/3/f")" 2 "echo > costs two etcd requests"
 is "$(least_cost b cat "$work/b/1/2/3/f")" 4 "cat costs four etcd requests"
+is "$(least_cost b stat "$work/b/1/2/3/f")" 1 "stat costs one etcd request"
+is "$(least_cost b not test -e "$work/b/1/2/3/none")" 1 "a test for a missing name costs one etcd request"
 read_200() { for _ in {1..10}; do read_20 "$1"; done; }
 touch "$work"/a/1/2/3/name{1..250} && ls -l "$work/b/1/2/3" >/dev/null && read_200 "$work/b/1/2/3/f"
 costs b 199 read_200 "$work/b/1/2/3/f"
@@ -74,17 +72,34 @@ unmount_host b
 mount_host a read_leases && mount_host b "read_leases${allow_other:+,allow_other}" || exit 1
 within 120 takes_read_permits b
 is $? 0 "a host takes a read permit on each directory of a path that it reads often"
-cheap "repeated reads under a read permit cost no etcd request" b 0 read_20 "$work/b/1/2/3/f"
+is "$(least_cost b read_20 "$work/b/1/2/3/f")" 0 "repeated reads under a read permit cost no etcd request"
 cases read_leases
 
 mount_host c ro,stale_reads=3600000ms && within 120 host_shows c .copy_whole || exit 1
-cheap "repeated reads with stale_reads cost no etcd request" c 0 read_20 "$work/c/1/2/3/f"
+is "$(least_cost c read_20 "$work/c/1/2/3/f")" 0 "repeated reads with stale_reads cost no etcd request"
 unmount_host c
 mount_host c ro,stale_reads=500ms && read_20 "$work/c/1/2/3/f" || exit 1
 echo new >"$work/a/1/2/3/g" && mv "$work/a/1/2/3/g" "$work/a/1/2/3/f"
 sleep 0.6
 is "$(cat "$work/c/1/2/3/f")" new "a cached read is no older than stale_reads allows"
 unmount_host c
+
+# ---- etcd ends a session early ----
+
+holders() { etcd_ctl get --prefix --keys-only /quorumfs/fs/h/holder/; }
+start_server relay python3 -u "$top/tests/mount/etcd/ping_counter.py" "$etcd_host" 23911 23791
+within 60 listens 23911 && before=$(holders) || exit 1
+etcd_endpoints=http://$etcd_host:23911 mount_host c read_leases && within 120 takes_read_permits c || exit 1
+pause_process "$(server_pid relay)"
+expire_host c
+echo revoked >"$work/a/1/2/3/f"
+cat "$work/c/1/2/3/f" >"$work/read" &
+sleep 0.2
+kill -CONT "$(server_pid relay)"
+wait $!
+is "$(cat "$work/read")" revoked "a host that is cut off does not use the read permits of a revoked session"
+within 120 takes_read_permits c && unmount_host c || exit 1
+is "$(holders | grep -cvxF "$before")" 0 "no host has to wait for one that has unmounted"
 
 # ---- a host is paused until its lease expires ----
 

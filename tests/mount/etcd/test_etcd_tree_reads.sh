@@ -20,6 +20,7 @@ read_all() { cat "$1"/*; }
 
 start_etcd single && mount_host a || exit 1
 fill small 70 1024 && fill large 8 16000 && fill changed 8 1024 && fill unlisted 3 1024 || exit 1
+fill probed 100 1 && dd if=/dev/urandom of="$work/a/big" bs=1M count=3 iflag=fullblock status=none || exit 1
 mount_host b debug && ls "$work/b" >/dev/null || exit 1
 
 is_empty "$(fetches ls -l "$work"/b/{small,large,changed})" "ls -l fetches no data"
@@ -27,6 +28,22 @@ is "$(fetches read_all "$work/b/small")" "1 33 33 3" "from the second file on, o
 is "$(cksum <"$work/output")" "$(read_all "$work/a/small" | cksum)" "each file has its own data"
 is "$(fetches read_all "$work/b/large")" "1 5 2" "a request fetches at most 64 KiB in advance"
 is "$(fetches cat "$work"/b/unlisted/{100,101,102})" "1 1 1" "nothing is fetched in advance without a listing"
+
+# traced PATTERN COMMAND...: prints how many requests have matched the pattern while the command ran.
+traced() {
+  local from
+  from=$(wc -l <"$work/log")
+  "${@:2}" >"$work/output"
+  tail -n +$((from + 1)) "$work/log" | grep -c "transaction.*$1"
+}
+probe() { for i in $(seq "$1" "$2"); do [ ! -e "$work/b/probed/$i" ] || echo "$i"; done; }
+is "$(traced 'get fs/e/[0-9]*/\.\.\.' probe 100 106)" 0 "a few lookups list no directory"
+is "$(traced 'get fs/e/' probe 107 299) $(wc -l <"$work/output")" "1 93" \
+  "further lookups list a small directory once, and then fetch no name, whether it exists or not"
+touch "$work/a/probed/300" && rm "$work/a/probed/199"
+is "$(probe 198 301 | xargs)" "198 300" "the listed directory shows the changes of another host"
+is "$(traced 'get data/p/' dd if="$work/b/big" bs=128k iflag=direct status=none)" 3 "a read fetches each blob once"
+passes "it returns the file's bytes" cmp "$work/a/big" "$work/output"
 
 rm "$work/a/changed/107"
 is "$(fetches cat "$work"/b/changed/{100,101})" "1 7" \
