@@ -53,6 +53,8 @@ const char *qfs_status_name(QfsStatus status) {
     return "too-late";
   case QFS_TOO_OLD:
     return "too-old";
+  case QFS_NO_LOCKS:
+    return "no-locks";
   }
   return "?";
 }

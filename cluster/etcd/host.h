@@ -38,6 +38,9 @@ gboolean etcd_host_is_stopped(const EtcdHost *host);
 /* Records by how much the wall clock is ahead of etcd's. The host stops rather than start the store's
  * clock from one that is far ahead. Call this before the first tick. */
 void etcd_host_note_clock_lead(EtcdHost *host, gint64 lead_s);
+/* Records that etcd denies all writes to this read-only host. It then works without a session, and
+ * refuses locks with QFS_NO_LOCKS. Call this before the first tick. */
+void etcd_host_note_read_only_user(EtcdHost *host);
 /* Records that etcd is a restored copy. `owner_revision` is the current mod_revision of the key
  * ETCD_OWNER. The status reports QFS_OWNERSHIP_COPY until a takeover rewrites that key. */
 void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision);

@@ -53,6 +53,8 @@ int qfs_status_to_errno(QfsStatus status) {
     return ETIME;
   case QFS_TOO_OLD:
     return ERANGE;
+  case QFS_NO_LOCKS:
+    return ENOLCK;
   }
   return EIO;
 }

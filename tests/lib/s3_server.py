@@ -30,6 +30,7 @@ from botocore.credentials import Credentials
 KEYS = {
     "lasting": Credentials("lasting", "secret/of+s3"),
     "temporary": Credentials("temporary", "secret/of+s3", "secret-token"),
+    "reader": Credentials("reader", "secret/of+s3"),  # This key may only read.
 }
 AUTHORIZATION = r"AWS4-HMAC-SHA256 Credential=(\w+)/\S+, ?SignedHeaders=(\S+), ?Signature=(\w+)"
 KEYS_PER_PAGE = 2
@@ -152,6 +153,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
         if not is_signed(self.command, url.path, query, self.headers):
             return error(403, "SignatureDoesNotMatch")
+        if self.command != "GET" and "Credential=reader/" in self.headers["Authorization"]:
+            return error(403, "AccessDenied")
         name, _, key = urllib.parse.unquote(url.path[1:]).partition("/")
         bucket, prefix = options.directory / name, query.get("prefix", "")
         if ".." in f"{name}/{key}/{prefix}".split("/") or key[:1] == "/" or prefix[:1] == "/":

@@ -119,7 +119,9 @@ static void step_lock(EtcdCall *call) {
   QfsLock other;
   const EtcdLockState state =
       etcd_locks_conflict(locks, request->lock.number, &request->lock.wanted, TRUE, &other);
-  if (etcd_locks_is_lost(locks, request->lock.number))
+  if (call->host->io.may_only_read && !(request->flags.lock & QFS_LOCK_TEST))
+    etcd_call_answer(call, QFS_NO_LOCKS);
+  else if (etcd_locks_is_lost(locks, request->lock.number))
     etcd_call_answer(call, QFS_IO);
   else if (state != ETCD_LOCK_FREE && qfs_request_is_interrupted(request))
     etcd_call_answer(call, QFS_BUSY);

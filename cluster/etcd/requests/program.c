@@ -32,7 +32,8 @@ static void step(EtcdCall *call) {
   const guint64 number = call->request->program.number;
   switch (call->request->program.action) {
   case QFS_PROGRAM_START:
-    if (etcd_programs_is_announced(&host->programs, number))
+    /* A host that may only read cannot protect its programs, but must be able to run them. */
+    if (host->io.may_only_read || etcd_programs_is_announced(&host->programs, number))
       etcd_call_answer(call, QFS_OK);
     else if (MAX(host->programs.full_us, host->session.full_us) >= call->since_us)
       etcd_call_answer(call, QFS_NO_SPACE);

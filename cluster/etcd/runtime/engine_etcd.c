@@ -202,6 +202,8 @@ static gboolean join_store(Runtime *runtime, GError **error) {
   runtime->host =
       etcd_host_new(&runtime->network->env, config, runtime->network->members->shared.format,
                     on_foreign, on_change, runtime);
+  if (runtime->store.may_only_read)
+    etcd_host_note_read_only_user(runtime->host);
   if (runtime->store.is_copy)
     etcd_host_note_copy(runtime->host, runtime->store.owner_revision);
   if (runtime->network->unchecked_marker != NULL)

@@ -22,10 +22,11 @@ gint64 etcd_open_timeout_us(const QfsEngineConfig *config);
 
 typedef struct {
   char uuid[37];
-  gboolean is_new;       /* No store existed under the prefix. */
-  gboolean is_copy;      /* etcd is not the cluster that ETCD_OWNER describes. */
-  gint64 owner_revision; /* The mod_revision of ETCD_OWNER, or 0 if the key does not exist. */
-  gint64 clock_lead_s;   /* How far this host's wall clock is ahead of etcd's, or 0 if unknown. */
+  gboolean is_new;        /* No store existed under the prefix. */
+  gboolean is_copy;       /* etcd is not the cluster that ETCD_OWNER describes. */
+  gboolean may_only_read; /* The mount is read-only, and etcd denies its user all writes. */
+  gint64 owner_revision;  /* The mod_revision of ETCD_OWNER, or 0 if the key does not exist. */
+  gint64 clock_lead_s;    /* How far this host's wall clock is ahead of etcd's, or 0 if unknown. */
 } EtcdOpened;
 
 /* Sets the error that refuses a writable mount of a restored etcd. `evidence` completes the

@@ -262,6 +262,16 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
   clock->offset_us = offset_us;
 }
 
+/* Follows the writers' samples on a host that may only read, and so cannot ask for the time. A sample
+ * lies in the past, so no key is hidden early. Without any sample the clock runs on, from the wall
+ * clock at first. */
+static void observe(EtcdStoreClock *clock, const Others *others) {
+  if (others->neighbour.is_set)
+    clock->offset_us = writer_offset_us(&others->neighbour);
+  else if (others->source.is_set)
+    clock->offset_us = earliest_us(&others->source);
+}
+
 /* Returns TRUE if this host may start the store's clock. Otherwise stops the host, which would delete
  * everything that has expired by its wall clock. */
 static gboolean require_plausible_clock(const EtcdStoreClock *clock) {
@@ -397,6 +407,8 @@ void etcd_store_clock_step(EtcdStoreClock *clock) {
     acquire(clock, &others);
   if (!clock->was_set && (clock->is_full || clock->session->full_us != 0))
     guess(clock, &others);
+  if (mirror_of(clock)->io->may_only_read)
+    observe(clock, &others);
   if (may_send(clock) && must_write(clock, &others))
     write_sample(clock, etcd_txn_new(), clock->offset_us, clock->is_set);
 }

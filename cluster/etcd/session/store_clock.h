@@ -28,7 +28,8 @@
  * - A mount whose wall clock is far ahead of etcd's may follow the clock, but stops rather than
  *   start it.
  * - A read-only session gives the time to nobody, and follows the oldest writable session even
- *   if that is younger.
+ *   if that is younger. A host that may only read has no session, and takes the last sample of that
+ *   session for the present time. It can thus lag by a period and a lease until the next sample.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
  * may call etcd_store_clock_now_ns and etcd_store_clock_offset_us. None of them blocks. Failed writes

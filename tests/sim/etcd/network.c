@@ -211,6 +211,8 @@ static void arrive(Sim *sim, gpointer data) {
 
 static void send_message(EtcdEnv *env, Message values) {
   Host *host = values.host = (Host *)env;
+  g_assert_true(!host->may_only_read || values.kind == BLOB_GET || values.kind == BLOB_LIST ||
+                (values.kind == TXN && !etcd_txn_writes(values.txn)));
   Message *message = g_rc_box_dup(sizeof values, &values);
   const gint64 there_us = draw_delay_us(host) + (values.kind == BLOB_PUT ? host->upload_us : 0);
   gint64 end_us = there_us + (message->back_us = draw_delay_us(host));

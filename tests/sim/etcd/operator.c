@@ -105,7 +105,8 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
   host->skew_ms = skew_ms;
   host->latency_us = MS;
   host->config.timeout_ms = 5000;
-  host->config.is_read_only = (flags & MOUNT_READ_ONLY) != 0;
+  host->may_only_read = (flags & MOUNT_READ_ONLY_USER) != 0;
+  host->config.is_read_only = (flags & MOUNT_READ_ONLY) != 0 || host->may_only_read;
   host->config.etcd = (QfsEtcdConfig){.lease_s = flags & MOUNT_LONG_LEASE ? 3600 : 2,
                                       .read_leases = (flags & MOUNT_READ_PERMITS) != 0};
   if (!(flags & MOUNT_DEFAULT_SETTINGS)) {
@@ -123,6 +124,8 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
     host->env.cache_bytes = 100000;
   host->product =
       etcd_host_new(&host->env, &host->config, SERVER_FORMAT, ignore_writes, ignore_change, host);
+  if (host->may_only_read)
+    etcd_host_note_read_only_user(host->product);
   g_ptr_array_add(world->hosts, host);
   g_assert_cmpuint(world->n_machines, <, MACHINES_MAX);
   world->machines[world->n_machines++] = host;

@@ -28,6 +28,7 @@ typedef enum {
   MOUNT_DEFAULT_SETTINGS = 16,
   MOUNT_STALE_READS = 32,       /* `stale_reads` is SITE_STALE_MS. */
   MOUNT_SMALL_CACHE = 64,       /* Each cache holds 100 kB. */
+  MOUNT_READ_ONLY_USER = 128,   /* The host is read-only, and etcd denies it all writes. */
   MOUNT_SMALL_QUOTA = 1024,     /* The host has the option etcd_quota=1M. */
   MOUNT_OFFERS_SETTINGS = 2048, /* The scenario submits a CONFIGURE request, as a mount does. */
 } MountFlags;

@@ -32,6 +32,7 @@ static const struct {
     {QFS_EXPIRED, ENOENT},
     {QFS_TOO_LATE, ETIME},
     {QFS_TOO_OLD, ERANGE},
+    {QFS_NO_LOCKS, ENOLCK},
 };
 
 static void test_every_status_has_its_errno(void) {
@@ -41,7 +42,7 @@ static void test_every_status_has_its_errno(void) {
    * one. */
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     g_assert_cmpint((int)table[i].status, ==, (int)i);
-  g_assert_cmpint((int)QFS_TOO_OLD + 1, ==, (int)G_N_ELEMENTS(table));
+  g_assert_cmpint((int)QFS_NO_LOCKS + 1, ==, (int)G_N_ELEMENTS(table));
 }
 
 static void test_never_misleading(void) {
