@@ -109,6 +109,8 @@ static const QfsOption table[] = {
      .expected = "a region, such as us-east-1"},
     {"s3_cacert", "FILE", ETCD(PATH, s3_cacert)},
     {"s3_key_file", "FILE", ETCD(PATH, s3_key_file), .secret = "^[\\w-]+:", .advice = NO_KEYS},
+    {"encryption_key_file", "FILE", ETCD(PATH, encryption_key_file),
+     .secret = "^[A-Za-z0-9+/]{43}=", .advice = NO_SECRET "give the path of the key file instead"},
     {"read_leases", NULL, ETCD(FLAG, read_leases)},
     {"stale_reads", "DURATION", ETCD(NUMBER, stale_reads_ms),
      .range = {QFS_UNIT_MILLISECONDS, 0, 3600000}, .default_value = "0"},

@@ -39,6 +39,7 @@ build        libzstd-dev          has_library libzstd 1.5
 build        libmount-dev         has_library mount 2.38
 module,module-metrics libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
 module,module-etcd    libcurl4-openssl-dev has_library libcurl 7.88
+module,module-etcd    libgnutls28-dev      has_library gnutls 3.7
 module,module-etcd    libnghttp2-dev       has_library libnghttp2 1.52
 module,module-etcd    libprotobuf-c-dev    has_library libprotobuf-c 1.4
 module,module-etcd    protobuf-c-compiler  has_command protoc-c
@@ -71,6 +72,7 @@ etcd,bench   etcd-client          has_command etcdctl
 etcd,bench   iproute2             has_command ip
 etcd         openssl              has_command openssl
 etcd         python3-botocore     has_python_module botocore
+etcd         python3-cryptography has_python_module cryptography
 llvm         clang-$llvm_version        has_command clang-$llvm_version
 llvm         libclang-rt-$llvm_version-dev has_sanitizer_runtime
 llvm         clang-format-$llvm_version has_command clang-format-$llvm_version

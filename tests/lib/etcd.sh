@@ -33,7 +33,12 @@ declare -gA host_pid
 request_timeout_ms=${request_timeout_ms:-120000}
 
 # Prints the mount options (the argument of -o) for the servers that were started.
-etcd_options() { echo "engine=etcd,endpoints=$etcd_endpoints$etcd_login$s3_options"; }
+etcd_options() { echo "engine=etcd,endpoints=$etcd_endpoints$etcd_login$s3_options$encryption"; }
+
+make_key() { (umask 077 && head -c 32 /dev/urandom | base64 >"$1"); } # FILE
+# With ENCRYPTED=1, every store of the test is encrypted.
+encryption=${ENCRYPTED:+,encryption_key_file=$work/store.key}
+[ -z "$encryption" ] || make_key "$work/store.key"
 
 # ---- servers ----
 

@@ -23,7 +23,7 @@ void rpc_clear(gpointer message_pointer) {
 /* ---- Building requests ---- */
 
 typedef struct {
-  const char *prefix;
+  const RpcStore *store;
   GPtrArray *parts; /* Owns the allocations of the message that is being built. */
 } Builder;
 
@@ -39,7 +39,7 @@ static gpointer new_message(Builder *builder, const ProtobufCMessageDescriptor *
 }
 
 static ProtobufCBinaryData build_key(Builder *builder, const char *key) {
-  char *whole = keep(builder, g_strconcat(*key == '/' ? "" : builder->prefix, key, NULL));
+  char *whole = keep(builder, g_strconcat(*key == '/' ? "" : builder->store->prefix, key, NULL));
   return (ProtobufCBinaryData){strlen(whole), (uint8_t *)whole};
 }
 
@@ -56,6 +56,15 @@ static ProtobufCBinaryData build_value(GBytes *value) {
   if (value == NULL || g_bytes_get_size(value) == 0)
     return (ProtobufCBinaryData){0, (uint8_t *)""};
   return (ProtobufCBinaryData){g_bytes_get_size(value), (uint8_t *)g_bytes_get_data(value, NULL)};
+}
+
+static ProtobufCBinaryData build_stored_value(Builder *builder, const EtcdOp *op) {
+  const ProtobufCBinaryData value = build_value(op->value);
+  if (!cipher_covers(builder->store->cipher, op->key, value.len))
+    return value;
+  guint8 *stored = keep(builder, g_malloc(value.len + ETCD_CIPHER_BYTES));
+  cipher_encrypt_value(builder->store->cipher, op->key, value.data, value.len, stored);
+  return (ProtobufCBinaryData){value.len + ETCD_CIPHER_BYTES, stored};
 }
 
 static Pb__Compare *build_compare(Builder *builder, const EtcdCompare *compare) {
@@ -79,6 +88,7 @@ static Pb__Compare *build_compare(Builder *builder, const EtcdCompare *compare) 
     out->target = PB__COMPARE__TARGET__VALUE;
     out->with_case = PB__COMPARE__WITH_VALUE;
     out->value = build_value(compare->value);
+    g_assert(!cipher_covers(builder->store->cipher, compare->key, out->value.len));
     break;
   }
   return out;
@@ -99,7 +109,7 @@ static Pb__RequestOp *build_op(Builder *builder, const EtcdOp *op) {
   case ETCD_PUT:
     out->put = new_message(builder, &pb__put_request__descriptor);
     out->put->key = build_key(builder, op->key);
-    out->put->value = build_value(op->value);
+    out->put->value = build_stored_value(builder, op);
     out->put->lease = op->lease;
     break;
   case ETCD_DELETE:
@@ -142,9 +152,9 @@ gboolean rpc_is_range(const EtcdTxn *txn) {
   return txn->compares->len == 0 && txn->then->len == 1 && !etcd_txn_writes(txn);
 }
 
-GBytes *rpc_pack_txn(const char *prefix, const EtcdTxn *txn) {
+GBytes *rpc_pack_txn(const RpcStore *store, const EtcdTxn *txn) {
   g_autoptr(GPtrArray) parts = g_ptr_array_new_with_free_func(g_free);
-  Builder builder = {prefix, parts};
+  Builder builder = {store, parts};
   Pb__TxnRequest request = PB__TXN_REQUEST__INIT;
   request.success = build_ops(&builder, txn->then, &request.n_success);
   if (rpc_is_range(txn))
@@ -160,9 +170,9 @@ GBytes *rpc_pack_txn(const char *prefix, const EtcdTxn *txn) {
   return rpc_pack(&request.base);
 }
 
-GBytes *rpc_pack_watch(const char *prefix, const char *key, const char *end, gint64 revision) {
+GBytes *rpc_pack_watch(const RpcStore *store, const char *key, const char *end, gint64 revision) {
   g_autoptr(GPtrArray) parts = g_ptr_array_new_with_free_func(g_free);
-  Builder builder = {prefix, parts};
+  Builder builder = {store, parts};
   Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
   request.create = new_message(&builder, &pb__watch_create__descriptor);
   request.create->key = build_key(&builder, key);
@@ -174,23 +184,25 @@ GBytes *rpc_pack_watch(const char *prefix, const char *key, const char *end, gin
 
 /* ---- Parsing replies and errors ---- */
 
-EtcdRow *rpc_add_row(GArray *rows, const char *prefix, const Pb__KeyValue *kv) {
-  const gsize skip = strlen(prefix);
-  if (kv == NULL || kv->key.len < skip || memcmp(kv->key.data, prefix, skip) != 0)
+EtcdRow *rpc_add_row(GArray *rows, const RpcStore *store, const Pb__KeyValue *kv) {
+  const gsize skip = strlen(store->prefix);
+  if (kv == NULL || kv->key.len < skip || memcmp(kv->key.data, store->prefix, skip) != 0)
     return NULL;
-  const EtcdRow row = {.key = g_strndup((const char *)kv->key.data + skip, kv->key.len - skip),
-                       .value = g_bytes_new(kv->value.data, kv->value.len),
+  char *key = g_strndup((const char *)kv->key.data + skip, kv->key.len - skip);
+  const EtcdRow row = {.key = key,
+                       .value =
+                           cipher_read_value(store->cipher, key, kv->value.data, kv->value.len),
                        .revision = kv->mod_revision,
                        .version = kv->version};
   g_array_append_val(rows, row);
   return &g_array_index(rows, EtcdRow, rows->len - 1);
 }
 
-gboolean rpc_add_range(GPtrArray *ranges, const char *prefix, const Pb__RangeResponse *range) {
+gboolean rpc_add_range(GPtrArray *ranges, const RpcStore *store, const Pb__RangeResponse *range) {
   GArray *rows = etcd_rows_new();
   g_ptr_array_add(ranges, rows);
   for (gsize i = 0; i < range->n_kvs; i++)
-    if (rpc_add_row(rows, prefix, range->kvs[i]) == NULL)
+    if (rpc_add_row(rows, store, range->kvs[i]) == NULL)
       return FALSE;
   return TRUE;
 }

@@ -1,18 +1,24 @@
 /* etcd_messages.h - translates between the structures of txn.h and etcd's protobuf messages.
  *
- * `prefix` is the store's key prefix and ends with "/". The key "x" is stored in etcd as the
- * prefix followed by "x". An empty range end stands for the end of the prefix.
+ * The key "x" is stored in etcd as the store's prefix followed by "x". An empty range end stands for the end of the prefix.
  *
  * Threading: the functions have no shared state and do no I/O.
  */
 #pragma once
 
+#include "cluster/etcd/client/cipher.h"
 #include "cluster/etcd/client/grpc.h"
 #include "cluster/etcd/client/rpc.pb-c.h"
 #include "cluster/etcd/protocol/txn.h"
 
 #define ETCD_METHOD(name) "/etcdserverpb." name
 #define ETCD_MALFORMED "the server's reply is malformed"
+
+/* How the keys and values of a store appear in etcd. */
+typedef struct {
+  char *prefix;   /* The store's key prefix, ending with "/". */
+  Cipher *cipher; /* NULL if the mount has no encryption key. */
+} RpcStore;
 
 /* Serializes a protobuf message. The caller owns the result. */
 GBytes *rpc_pack(const ProtobufCMessage *message);
@@ -27,15 +33,15 @@ void rpc_clear(gpointer message_pointer);
 gboolean rpc_is_range(const EtcdTxn *txn);
 /* These functions serialize the request for a transaction and for a watch. The caller owns the
  * result. */
-GBytes *rpc_pack_txn(const char *prefix, const EtcdTxn *txn);
-GBytes *rpc_pack_watch(const char *prefix, const char *key, const char *end, gint64 revision);
+GBytes *rpc_pack_txn(const RpcStore *store, const EtcdTxn *txn);
+GBytes *rpc_pack_watch(const RpcStore *store, const char *key, const char *end, gint64 revision);
 
 /* Appends `kv` to `rows` as an EtcdRow and returns that row. Returns NULL if `kv` is NULL or its
  * key is outside the prefix. */
-EtcdRow *rpc_add_row(GArray *rows, const char *prefix, const Pb__KeyValue *kv);
+EtcdRow *rpc_add_row(GArray *rows, const RpcStore *store, const Pb__KeyValue *kv);
 /* Appends the rows of `range` to `ranges` as one array. Returns FALSE if the response is
  * malformed. */
-gboolean rpc_add_range(GPtrArray *ranges, const char *prefix, const Pb__RangeResponse *range);
+gboolean rpc_add_range(GPtrArray *ranges, const RpcStore *store, const Pb__RangeResponse *range);
 
 /* Classifies the effect of a failed call. The result is ETCD_UNKNOWN unless etcd's error leaves
  * no doubt. */

@@ -28,7 +28,3 @@ LoginCall *login_call(Login *login, const GrpcRequest *request);
 void login_cancel(LoginCall *call);
 /* Ends and frees a streaming call that has received a message; see grpc_end_stream. */
 void login_end_stream(LoginCall *call);
-
-/* Returns the newly allocated content of the file `path` without a byte-order mark and trailing
- * line breaks. Error messages name the mount option `option`, and never include the secret. */
-char *login_read_secret(const char *option, const char *path, GError **error);

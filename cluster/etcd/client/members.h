@@ -24,7 +24,7 @@ typedef struct {
 
 /* Starts connecting to all configured endpoints. The arguments are borrowed. Returns NULL and
  * sets `error` if the configuration is invalid. */
-Members *members_new(const QfsEngineConfig *config, Http *http, GError **error);
+Members *members_new(const QfsEngineConfig *config, Http *http, Cipher *cipher, GError **error);
 /* Closes all connections and frees the members. */
 void members_free(Members *members);
 /* Runs the timers of all etcd members. `is_urgent` means that a reply is overdue, so health probes

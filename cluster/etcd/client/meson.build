@@ -1,6 +1,7 @@
 etcd_io_sources += files(
   'bucket.c',
   'calls.c',
+  'cipher.c',
   'dial.c',
   'etcd_messages.c',
   'grpc.c',
@@ -9,6 +10,7 @@ etcd_io_sources += files(
   'member.c',
   'members.c',
   's3.c',
+  'secret_file.c',
   'watch.c',
 )
 

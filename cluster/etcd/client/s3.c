@@ -1,7 +1,9 @@
 /* s3.c - reads the S3 configuration, builds signed requests, and parses XML responses. */
 #include "cluster/etcd/client/s3.h"
 
-#include "cluster/etcd/client/login.h"
+#include "cluster/etcd/client/secret_file.h"
+
+#include <gio/gio.h>
 
 /* ---- Reading the bucket URL and the credentials ---- */
 
@@ -30,7 +32,7 @@ static gboolean read_url(S3Account *account, const char *url, GError **error) {
 }
 
 static gboolean read_key_file(S3Account *account, const char *path, GError **error) {
-  g_autofree char *text = login_read_secret("s3_key_file", path, error);
+  g_autofree char *text = secret_file_read("s3_key_file", path, error);
   if (text == NULL)
     return FALSE;
   /* A secret may contain spaces and quotes, but it does not begin with a space and is not quoted. */

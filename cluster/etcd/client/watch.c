@@ -19,14 +19,15 @@ static void end_watch(Watch *watch, EtcdOutcome outcome) {
   func(outcome, NULL, watch->user_data);
 }
 
-static EtcdOutcome add_event(GArray *rows, const char *prefix, const Pb__Event *event) {
-  EtcdRow *row = rpc_add_row(rows, prefix, event->kv);
+static EtcdOutcome add_event(GArray *rows, const RpcStore *store, const Pb__Event *event) {
+  EtcdRow *row = rpc_add_row(rows, store, event->kv);
   if (row == NULL)
     return ETCD_UNKNOWN;
   if (event->is_delete)
     g_clear_pointer(&row->value, g_bytes_unref);
   if (event->prev_kv != NULL)
-    row->before = g_bytes_new(event->prev_kv->value.data, event->prev_kv->value.len);
+    row->before = cipher_read_value(store->cipher, row->key, event->prev_kv->value.data,
+                                    event->prev_kv->value.len);
   else if (event->is_delete || row->version > 1)
     return ETCD_COMPACTED; /* etcd silently omits a previous value (prev_kv) that was compacted. */
   return ETCD_OK;
@@ -40,7 +41,7 @@ static void deliver_revision(Watch *watch, Pb__Event **events, gsize count) {
   MemberShared *shared = &watch->members->shared;
   g_autoptr(GArray) rows = etcd_rows_new();
   for (gsize i = 0; i < count; i++) {
-    const EtcdOutcome outcome = add_event(rows, shared->prefix, events[i]);
+    const EtcdOutcome outcome = add_event(rows, &shared->store, events[i]);
     if (outcome != ETCD_OK) {
       end_watch(watch, outcome);
       return;
@@ -85,7 +86,7 @@ void watch_start(Watch *watch, const char *key, const char *end, gint64 revision
   watch->member = members_choose(watch->members);
   if (watch->member == NULL)
     return;
-  g_autoptr(GBytes) message = rpc_pack_watch(watch->members->shared.prefix, key, end, revision);
+  g_autoptr(GBytes) message = rpc_pack_watch(&watch->members->shared.store, key, end, revision);
   watch->stream = login_call(watch->member->login, &(GrpcRequest){ETCD_METHOD("Watch/Watch"),
                                                                   message, TRUE, on_result, watch});
 }

@@ -8,6 +8,8 @@
  * - A transaction that writes is resent only if the previous attempt certainly had no
  *   effect.
  * - Reads are linearizable.
+ * - In an encrypted store, values and blobs are encrypted below this interface. A condition may
+ *   compare only the values that client/cipher.c leaves in plain text.
  *
  * Errors: every reply carries an EtcdOutcome (txn.h).
  *
@@ -46,6 +48,10 @@ struct EtcdEnv {
 
   gint64 (*now_us)(EtcdEnv *env); /* Returns the monotonic time, like qfs_boottime_us. */
   gint64 (*wall_ns)(EtcdEnv *env);
+
+  /* Hashes a digest of content with the store's key, so that it can be part of a name. This operation
+   * is NULL if the store is not encrypted. */
+  guint64 (*conceal)(EtcdEnv *env, guint64 digest);
 
   /* Sends a transaction to etcd, and takes ownership of `txn`. */
   void (*txn)(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data);

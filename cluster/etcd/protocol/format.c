@@ -7,19 +7,22 @@
 
 #define PROGRAM "quorumfs "
 
-char *etcd_format_text(const char *uuid) {
-  return g_strdup_printf(PROGRAM "%u %s", ETCD_FORMAT, uuid);
+char *etcd_format_text(const char *identity) {
+  return g_strdup_printf(PROGRAM "%u %s", ETCD_FORMAT, identity);
 }
 
-guint etcd_format_parse(const char *text, const char **out_uuid) {
+guint etcd_format_parse(const char *text, const char **out_identity) {
   if (text == NULL || !g_str_has_prefix(text, PROGRAM))
     return 0;
   char *end;
   const guint64 format = g_ascii_strtoull(text + strlen(PROGRAM), &end, 10);
-  if (format == 0 || format > G_MAXUINT || *end != ' ' || !g_uuid_string_is_valid(end + 1))
+  if (format == 0 || format > G_MAXUINT || *end != ' ')
     return 0;
-  if (out_uuid != NULL)
-    *out_uuid = end + 1;
+  g_autofree char *uuid = g_strndup(end + 1, strcspn(end + 1, " "));
+  if (!g_uuid_string_is_valid(uuid))
+    return 0;
+  if (out_identity != NULL)
+    *out_identity = end + 1;
   return (guint)format;
 }
 
@@ -27,10 +30,10 @@ char *etcd_format_explain_conversion(const char *opened, GBytes *found) {
   if (found == NULL || g_bytes_get_size(found) == 0)
     return NULL;
   g_autofree char *text = g_strndup(g_bytes_get_data(found, NULL), g_bytes_get_size(found));
-  const char *uuid = NULL, *found_uuid = NULL;
-  const guint format = etcd_format_parse(opened, &uuid);
-  const guint found_format = etcd_format_parse(text, &found_uuid);
-  if (found_format <= format || g_strcmp0(uuid, found_uuid) != 0)
+  const char *identity = NULL, *found_identity = NULL;
+  const guint format = etcd_format_parse(opened, &identity);
+  const guint found_format = etcd_format_parse(text, &found_identity);
+  if (found_format <= format || g_strcmp0(identity, found_identity) != 0)
     return NULL;
   return g_strdup_printf("the store was converted from format %u to format %u while this host had "
                          "no session; unmount the store%s and mount it again",
@@ -40,10 +43,10 @@ char *etcd_format_explain_conversion(const char *opened, GBytes *found) {
 
 gboolean etcd_format_has_same_layout(const char *opened, GBytes *found) {
   g_autofree char *text = g_strndup(g_bytes_get_data(found, NULL), g_bytes_get_size(found));
-  const char *uuid = NULL, *found_uuid = NULL;
-  const guint format = etcd_format_parse(opened, &uuid);
-  const guint found_format = etcd_format_parse(text, &found_uuid);
-  return g_strcmp0(uuid, found_uuid) == 0 &&
+  const char *identity = NULL, *found_identity = NULL;
+  const guint format = etcd_format_parse(opened, &identity);
+  const guint found_format = etcd_format_parse(text, &found_identity);
+  return g_strcmp0(identity, found_identity) == 0 &&
          (format == found_format || MIN(format, found_format) > ETCD_LAST_LEGACY_FORMAT);
 }
 

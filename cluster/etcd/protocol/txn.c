@@ -61,7 +61,7 @@ static gboolean any_writes(const GArray *ops) {
 static gsize item_bytes(const char *key, const char *end, GBytes *value) {
   const gsize overhead = 64; /* The store's prefix and the encoding. */
   return overhead + strlen(key) + (end != NULL ? overhead + strlen(end) : 0) +
-         (value != NULL ? g_bytes_get_size(value) : 0);
+         (value != NULL ? g_bytes_get_size(value) + ETCD_CIPHER_BYTES : 0);
 }
 
 gsize etcd_txn_bytes(const EtcdTxn *txn) {

@@ -19,6 +19,8 @@
 #define ETCD_NESTED_OPS_MAX 1024
 /* etcd's default limit on the size of a request. */
 #define ETCD_REQUEST_BYTES_MAX (1536 * 1024)
+/* The bytes that encryption adds to a value (client/cipher.h). */
+#define ETCD_CIPHER_BYTES 32
 
 typedef enum {
   /* The key's mod_revision equals the given revision. An absent key or an empty range has

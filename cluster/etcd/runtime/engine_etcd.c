@@ -399,10 +399,19 @@ static void copy_config(Runtime *runtime, const QfsEngineConfig *config) {
   *copy = *config;
   memset(copy->node_dirs, 0, sizeof copy->node_dirs);
   etcd->endpoints = g_strdupv(etcd->endpoints);
-  char **const strings[] = {&copy->store,         &etcd->prefix,      &etcd->cacert,
-                            &etcd->cert,          &etcd->key,         &etcd->user,
-                            &etcd->password_file, &etcd->s3_url,      &etcd->s3_region,
-                            &etcd->s3_cacert,     &etcd->s3_key_file, &etcd->host_name};
+  char **const strings[] = {&copy->store,
+                            &etcd->prefix,
+                            &etcd->cacert,
+                            &etcd->cert,
+                            &etcd->key,
+                            &etcd->user,
+                            &etcd->password_file,
+                            &etcd->s3_url,
+                            &etcd->s3_region,
+                            &etcd->s3_cacert,
+                            &etcd->s3_key_file,
+                            &etcd->host_name,
+                            &etcd->encryption_key_file};
   runtime->strings = g_ptr_array_new_with_free_func(g_free);
   for (guint i = 0; i < G_N_ELEMENTS(strings); i++) {
     *strings[i] = g_strdup(*strings[i]);

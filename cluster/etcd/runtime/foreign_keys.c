@@ -109,7 +109,7 @@ static gsize find_store_of(Search *search, const char *key) {
 /* Returns the first key that begins with `length` bytes of the store's prefix and belongs to no store.
  * If the result is NULL, search->outcome says whether the search was complete. */
 static char *find_foreign_key(Search *search, gsize length) {
-  const char *prefix = search->network->members->shared.prefix;
+  const char *prefix = search->network->members->shared.store.prefix;
   g_autofree char *start = g_strndup(prefix, length), *end = end_of_prefix(prefix, length);
   for (read_first(search, start, end); search->key != NULL; read_first(search, start, end)) {
     g_autofree char *key = g_steal_pointer(&search->key);
@@ -123,7 +123,7 @@ static char *find_foreign_key(Search *search, gsize length) {
 }
 
 gboolean etcd_check_no_foreign_keys(Network *network, gint64 timeout_us, GError **error) {
-  const char *prefix = network->members->shared.prefix;
+  const char *prefix = network->members->shared.store.prefix;
   Search search = {.network = network, .timeout_us = timeout_us};
   g_autofree char *key = find_foreign_key(&search, 0);
   for (gsize length = 1; key == NULL && search.outcome == DENIED && prefix[length] != '\0';

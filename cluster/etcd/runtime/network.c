@@ -66,14 +66,49 @@ static EtcdUsage env_usage(EtcdEnv *env, gint64 age_max_us) {
   return usage;
 }
 
+static guint64 env_conceal(EtcdEnv *env, guint64 digest) {
+  return cipher_conceal(network_of(env)->cipher, digest);
+}
+
 static void env_blob_put(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
                          gpointer user_data) {
-  bucket_put(network_of(env)->bucket, name, data, done, user_data);
+  const Cipher *cipher = network_of(env)->cipher;
+  g_autoptr(GBytes) stored =
+      cipher != NULL ? cipher_encrypt_blob(cipher, name, data) : g_bytes_ref(data);
+  bucket_put(network_of(env)->bucket, name, stored, done, user_data);
+}
+
+/* A read that waits for the encrypted frames of a blob. */
+typedef struct {
+  const Cipher *cipher;
+  char *name;
+  CipherRange wanted;
+  EtcdDone done;
+  gpointer user_data;
+} Decryption;
+
+static void on_frames(const EtcdReply *reply, gpointer data) {
+  g_autofree Decryption *read = data;
+  g_autofree char *name = read->name;
+  g_autoptr(GBytes) bytes = reply->data != NULL
+                                ? cipher_decrypt_blob(read->cipher, name, read->wanted, reply->data)
+                                : NULL;
+  EtcdReply decrypted = *reply;
+  decrypted.data = bytes;
+  read->done(&decrypted, read->user_data);
 }
 
 static void env_blob_get(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
                          gpointer user_data) {
-  bucket_get(network_of(env)->bucket, name, offset, length, done, user_data);
+  Network *network = network_of(env);
+  if (network->cipher == NULL) {
+    bucket_get(network->bucket, name, offset, length, done, user_data);
+    return;
+  }
+  Decryption *read = g_new(Decryption, 1);
+  *read = (Decryption){network->cipher, g_strdup(name), {offset, length}, done, user_data};
+  const CipherRange frames = cipher_frames_of(read->wanted);
+  bucket_get(network->bucket, name, frames.offset, frames.length, on_frames, read);
 }
 
 static void env_blob_delete(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data) {
@@ -142,6 +177,12 @@ static gboolean add_bucket(Network *network, const QfsEngineConfig *config, GErr
   return network->bucket != NULL;
 }
 
+static gboolean add_cipher(Network *network, const char *key_file, GError **error) {
+  network->env.conceal = env_conceal;
+  network->cipher = cipher_new(key_file, error);
+  return network->cipher != NULL;
+}
+
 Network *network_new(const QfsEngineConfig *config, GError **error) {
   Network *network = g_new0(Network, 1);
   network->env = (EtcdEnv){.clock_id = identify_clock(),
@@ -155,8 +196,10 @@ Network *network_new(const QfsEngineConfig *config, GError **error) {
                            .compact = env_compact,
                            .usage = env_usage};
   network->http = http_new(config->timeout_ms);
-  if (config->etcd.s3_url == NULL || add_bucket(network, config, error))
-    network->members = members_new(config, network->http, error);
+  const char *key_file = config->etcd.encryption_key_file;
+  if ((key_file == NULL || add_cipher(network, key_file, error)) &&
+      (config->etcd.s3_url == NULL || add_bucket(network, config, error)))
+    network->members = members_new(config, network->http, network->cipher, error);
   network->calls.members = network->watch.members = network->members;
   if (network->members == NULL)
     g_clear_pointer(&network, network_free);
@@ -173,6 +216,7 @@ void network_free(Network *network) {
   network_abort(network);
   g_clear_pointer(&network->members, members_free);
   http_free(network->http);
+  cipher_free(network->cipher);
   g_free(network->unchecked_marker);
   g_free(network->marker);
   g_free(network->subfolder);

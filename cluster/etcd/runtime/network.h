@@ -13,6 +13,7 @@
 typedef struct {
   EtcdEnv env;
   Http *http;
+  Cipher *cipher; /* NULL if the mount has no encryption key. */
   Members *members;
   Calls calls;
   Watch watch;

@@ -34,7 +34,7 @@ typedef struct {
 gboolean etcd_refuse_copy(GError **error, const char *evidence);
 
 /* Opens, creates or takes over the store, and fills in *out. Returns FALSE with a one-line error
- * on failure. The endpoints, login, permissions and bucket are checked before anything is written
+ * on failure. The endpoints, login, key, permissions and bucket are checked before anything is written
  * to etcd, except for a known bucket that does not answer (Network.unchecked_marker).
  * While it waits, this function runs the main loop, which must call network_tick
  * periodically. */

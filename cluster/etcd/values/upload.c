@@ -137,7 +137,10 @@ static Blob *blob_for(EtcdUpload *upload, guint64 region) {
     /* A host whose virtual machine has returned to a snapshot repeats its serial numbers, and uploads
      * before it can notice that. The name therefore also depends on the content. */
     const guint64 name[] = {blob.id.unique, upload->record->digest};
-    blob.id.unique = 2 * qfs_digest(name, sizeof name) + (guint64)etcd_has_bucket(upload->io);
+    guint64 digest = qfs_digest(name, sizeof name);
+    if (upload->io->env->conceal != NULL) /* The name must not confirm a guess of the content. */
+      digest = upload->io->env->conceal(upload->io->env, digest);
+    blob.id.unique = 2 * digest + (guint64)etcd_has_bucket(upload->io);
     g_array_append_val(blobs, blob);
   }
   return &g_array_index(blobs, Blob, blobs->len - 1);

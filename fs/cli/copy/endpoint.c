@@ -55,6 +55,7 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
   }
   g_autofree char *limits =
       options->engine.store != NULL ? qfs_remount_limits(options->engine.store) : g_strdup("");
+  endpoint->is_encrypted = options->engine.etcd.encryption_key_file != NULL;
   endpoint->store = g_strdup(options->engine.store);
   endpoint->options = g_strconcat(limits, ",", list, NULL);
   return CLI_OK;
@@ -72,10 +73,17 @@ static int examine_mount(CopyEndpoint *endpoint, CliPath *resolved, const char *
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel =
       copy_channel_open(endpoint->mounted, endpoint->is_target, &error);
-  if (channel != NULL)
-    return CLI_OK;
-  cli_fail(cli_code(error->code), "copy: %s", error->message);
-  return CLI_FAILED;
+  if (channel == NULL) {
+    cli_fail(cli_code(error->code), "copy: %s", error->message);
+    return CLI_FAILED;
+  }
+  g_autoptr(json_t) status = cli_read_status(endpoint->mounted, &error);
+  if (status == NULL) {
+    cli_fail(cli_code(error->code), "copy: %s", error->message);
+    return CLI_FAILED;
+  }
+  endpoint->is_encrypted = json_is_true(json_object_get(status, "encrypted"));
+  return CLI_OK;
 }
 
 int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {

@@ -338,16 +338,18 @@ static void test_invalid_etcd_options_are_refused(void) {
 }
 
 static void test_secrets_are_refused_and_not_echoed(void) {
-  static const char *const lists[] = {"password=hunter2",
-                                      "login=me:hunter2",
-                                      "endpoints=https://me:hunter2@a",
-                                      "endpoints=https://me:hunter2,x@a",
-                                      "endpoints=https://a,https://me:hunter2@b",
-                                      "s3=s3+https://me:hunter2@a/b",
-                                      "s3=s3+https://a/b?key=hunter2",
-                                      "s3_key_file=me:hunter2",
-                                      "secret_key=hunter2",
-                                      "key=-----BEGIN hunter2"};
+  static const char *const lists[] = {
+      "password=hunter2",
+      "login=me:hunter2",
+      "endpoints=https://me:hunter2@a",
+      "endpoints=https://me:hunter2,x@a",
+      "endpoints=https://a,https://me:hunter2@b",
+      "s3=s3+https://me:hunter2@a/b",
+      "s3=s3+https://a/b?key=hunter2",
+      "s3_key_file=me:hunter2",
+      "encryption_key_file=hunter2hunter2hunter2hunter2hunter2hunter2A=",
+      "secret_key=hunter2",
+      "key=-----BEGIN hunter2"};
   for (gsize i = 0; i < G_N_ELEMENTS(lists); i++) {
     g_autoptr(QfsOptions) options = qfs_options_new();
     g_autoptr(GError) error = NULL;
