@@ -9,15 +9,21 @@
  * etcd's default of 128 operations in a transaction. */
 #define FILES_MAX 32
 #define BYTES_MAX QFS_INLINE_MAX
-/* etcd does not say how large a directory is before it has read its whole index, and a listing that
- * reaches its limit is wasted. The limit therefore grows with the lookups that have already needed
- * a request, each of which costs about as much as 200 listed names. The attempts start again after
- * MISSES_PERIOD lookups, because the directory may have shrunk. */
-#define FIRST_LISTING_MISSES 8
-#define SECOND_LISTING_MISSES 32
-#define NAMES_PER_MISS 16
+/* etcd visits every key of a range, whatever the limit, so a listing must not slow down a few lookups
+ * in a large directory. The first listing therefore waits for several lookups, and is short. Its reply
+ * has the number of names, and a second listing follows once the lookups have cost several times as much.
+ * All this starts again after MISSES_PERIOD lookups, because the directory may have shrunk. */
+#define FIRST_LISTING_MISSES 6
+#define FIRST_LISTING_NAMES 65
+#define SECOND_LISTING_NAMES 513
+#define NAMES_PER_MISS 40
 #define MISSES_PERIOD 4096
 #define DIRECTORIES_MAX 4096
+
+typedef struct {
+  guint misses; /* The lookups that the mirror could not answer. */
+  guint names;  /* The size of the directory if its second listing is still to come, or else 0. */
+} Directory;
 
 static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
@@ -26,12 +32,12 @@ static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
 void etcd_read_ahead_init(EtcdReadAhead *ahead, EtcdMirror *mirror) {
   *ahead = (EtcdReadAhead){.mirror = mirror,
                            .unread = g_tree_new_full(compare_keys, NULL, g_free, NULL),
-                           .misses = g_hash_table_new(NULL, NULL)};
+                           .directories = g_hash_table_new_full(NULL, NULL, NULL, g_free)};
 }
 
 void etcd_read_ahead_clear(EtcdReadAhead *ahead) {
   g_tree_unref(ahead->unread);
-  g_hash_table_unref(ahead->misses);
+  g_hash_table_unref(ahead->directories);
 }
 
 void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record) {
@@ -44,20 +50,36 @@ void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record) 
   g_tree_replace(ahead->unread, g_strdup(tail.text), GSIZE_TO_POINTER(size));
 }
 
-guint etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory) {
-  if (g_hash_table_size(ahead->misses) >= DIRECTORIES_MAX)
-    g_hash_table_remove_all(ahead->misses);
-  const gpointer key = GSIZE_TO_POINTER(directory);
-  const guint count = GPOINTER_TO_UINT(g_hash_table_lookup(ahead->misses, key)) + 1;
-  g_hash_table_insert(ahead->misses, key, GUINT_TO_POINTER(count));
-  const guint misses = count % MISSES_PERIOD;
-  const gboolean lists = misses == FIRST_LISTING_MISSES || misses == SECOND_LISTING_MISSES;
-  return lists ? misses * NAMES_PER_MISS : 0;
+static Directory *directory_of(EtcdReadAhead *ahead, guint64 number) {
+  Directory *directory = g_hash_table_lookup(ahead->directories, GSIZE_TO_POINTER(number));
+  if (directory != NULL)
+    return directory;
+  if (g_hash_table_size(ahead->directories) >= DIRECTORIES_MAX)
+    g_hash_table_remove_all(ahead->directories);
+  directory = g_new0(Directory, 1);
+  g_hash_table_insert(ahead->directories, GSIZE_TO_POINTER(number), directory);
+  return directory;
+}
+
+guint etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 number) {
+  Directory *directory = directory_of(ahead, number);
+  if (++directory->misses % MISSES_PERIOD == FIRST_LISTING_MISSES)
+    return FIRST_LISTING_NAMES;
+  if (directory->names == 0 || directory->misses < directory->names / NAMES_PER_MISS)
+    return 0;
+  directory->names = 0;
+  return SECOND_LISTING_NAMES;
 }
 
 void etcd_read_ahead_take_listing(EtcdReadAhead *ahead, const EtcdReply *reply, guint range,
-                                  const char *table) {
-  const EtcdRow *row;
+                                  const char *table, guint limit) {
+  const EtcdRow *row = etcd_row(reply, range, limit - 1);
+  if (row != NULL) {
+    /* The count includes the few single keys that were read too. */
+    if (limit < SECOND_LISTING_NAMES && reply->count < SECOND_LISTING_NAMES + reply->ranges->len)
+      directory_of(ahead, qfs_key_dir(etcd_key_file(row->key)))->names = (guint)reply->count;
+    return;
+  }
   etcd_mirror_learn_directory(ahead->mirror, reply, range, table);
   for (guint i = 0; (row = etcd_row(reply, range, i)) != NULL; i++) {
     gboolean is_whole;
@@ -81,9 +103,8 @@ void etcd_read_ahead_choose(EtcdReadAhead *ahead, const char *key, GPtrArray *ke
   const EtcdKey tail = etcd_file_key(ETCD_TAILS, key);
   if (!g_tree_remove(ahead->unread, tail.text))
     return;
-  const guint misses =
-      GPOINTER_TO_UINT(g_hash_table_lookup(ahead->misses, GSIZE_TO_POINTER(qfs_key_dir(key))));
-  if (ahead->directory != qfs_key_dir(key) && misses < FIRST_LISTING_MISSES) {
+  if (ahead->directory != qfs_key_dir(key) &&
+      directory_of(ahead, qfs_key_dir(key))->misses < FIRST_LISTING_MISSES) {
     ahead->directory = qfs_key_dir(key);
     return;
   }

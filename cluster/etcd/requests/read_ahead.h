@@ -22,8 +22,8 @@ typedef struct {
   EtcdMirror *mirror;
   /* Maps the keys in ETCD_TAILS of listed files, until they are fetched, to the size of their data. */
   GTree *unread;
-  guint64 directory;  /* The directory of the listed file whose data was last missing. */
-  GHashTable *misses; /* Maps a directory's number to its count of unanswered lookups. */
+  guint64 directory;       /* The directory of the listed file whose data was last missing. */
+  GHashTable *directories; /* Maps the number of a directory to the state of its lookups. */
 } EtcdReadAhead;
 
 /* These functions initialize the state, which borrows `mirror`, and free its memory. */
@@ -32,12 +32,13 @@ void etcd_read_ahead_clear(EtcdReadAhead *ahead);
 
 /* Records that a listing has shown `record` without its inline data. */
 void etcd_read_ahead_note_listed(EtcdReadAhead *ahead, const QfsRecord *record);
-/* Records that the mirror could not answer a lookup in `directory`. Returns how many names of that
- * directory the lookup's request should list, which is usually 0. */
-guint etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 directory);
-/* Caches result number `range` of `reply`, which has all keys with the prefix `table`. */
+/* Records that the mirror could not answer a lookup in the directory `number`. Returns how many
+ * of its names the lookup's request should list, which is usually 0. */
+guint etcd_read_ahead_note_miss(EtcdReadAhead *ahead, guint64 number);
+/* Takes that listing of the prefix `table` from result number `range` of `reply`, and caches it if it has
+ * fewer than `limit` names, and so is complete. */
 void etcd_read_ahead_take_listing(EtcdReadAhead *ahead, const EtcdReply *reply, guint range,
-                                  const char *table);
+                                  const char *table, guint limit);
 /* Appends to `keys` the etcd keys, as new strings, to fetch together with the inline data of the
  * file `key`. */
 void etcd_read_ahead_choose(EtcdReadAhead *ahead, const char *key, GPtrArray *keys);

@@ -37,9 +37,9 @@ traced() {
   tail -n +$((from + 1)) "$work/log" | grep -c "transaction.*$1"
 }
 probe() { for i in $(seq "$1" "$2"); do [ ! -e "$work/b/probed/$i" ] || echo "$i"; done; }
-is "$(traced 'get fs/e/[0-9]*/\.\.\.' probe 100 106)" 0 "a few lookups list no directory"
-is "$(traced 'get fs/e/' probe 107 299) $(wc -l <"$work/output")" "1 93" \
-  "further lookups list a small directory once, and then fetch no name, whether it exists or not"
+is "$(traced 'get fs/e/[0-9]*/\.\.\.' probe 100 103)" 0 "a few lookups list no directory"
+is "$(traced 'get fs/e/' probe 104 299) $(wc -l <"$work/output")" "2 96" \
+  "further lookups count and list a small directory, and then fetch no name, whether it exists or not"
 touch "$work/a/probed/300" && rm "$work/a/probed/199"
 is "$(probe 198 301 | xargs)" "198 300" "the listed directory shows the changes of another host"
 is "$(traced 'get data/p/' dd if="$work/b/big" bs=128k iflag=direct status=none)" 3 "a read fetches each blob once"
