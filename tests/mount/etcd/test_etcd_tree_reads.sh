@@ -37,8 +37,8 @@ traced() {
   tail -n +$((from + 1)) "$work/log" | grep -c "transaction.*$1"
 }
 probe() { for i in $(seq "$1" "$2"); do [ ! -e "$work/b/probed/$i" ] || echo "$i"; done; }
-is "$(traced 'get fs/e/[0-9]*/\.\.\.' probe 100 103)" 0 "a few lookups list no directory"
-is "$(traced 'get fs/e/' probe 104 299) $(wc -l <"$work/output")" "2 96" \
+is "$(traced 'get fs/e/[0-9]*/\.\.\.' probe 100 104)" 0 "a few lookups list no directory"
+is "$(traced 'get fs/e/' probe 105 299) $(wc -l <"$work/output")" "2 95" \
   "further lookups count and list a small directory, and then fetch no name, whether it exists or not"
 touch "$work/a/probed/300" && rm "$work/a/probed/199"
 is "$(probe 198 301 | xargs)" "198 300" "the listed directory shows the changes of another host"
