@@ -77,10 +77,13 @@ static void raise_inotify_event(const CliPath *found) {
 static int send_step(const Change *change, const CliPath *found) {
   /* A dry run asks about the first missing name. A deletion needs the same permission there. */
   g_autofree char *key = cli_run.dry_run ? cli_rpc_first_name(found) : g_strdup(found->key);
-  g_autoptr(GBytes) value =
+  g_autoptr(GBytes) bytes =
       change->value != NULL ? g_bytes_new_static(change->value, strlen(change->value)) : NULL;
-  CliStep step = {
-      .key = key, .anchor = cli_rpc_anchor(found), .action = change->action, .value = value};
+  const CliValue value = bytes != NULL ? cli_value_of(bytes) : (CliValue){0};
+  CliStep step = {.key = key,
+                  .anchor = cli_rpc_anchor(found),
+                  .action = change->action,
+                  .value = bytes != NULL ? &value : NULL};
   CliRefusal refusal;
   const int status =
       cli_batch_send(found->store, change->path, &step, 1,
@@ -180,7 +183,7 @@ static int change_key(Change *change, const char *timestamp, const char *if_time
 }
 
 int cli_put(int argc, char **argv) {
-  g_autofree char *timestamp = NULL, *if_timestamp = NULL, *ttl = NULL;
+  g_autofree char *timestamp = NULL, *if_timestamp = NULL, *ttl = NULL, *mode = NULL;
   const GOptionEntry entries[] = {
       {"timestamp", 't', 0, G_OPTION_ARG_FILENAME, &timestamp,
        "use timestamp T (default: the store's clock)", "T"},
@@ -188,6 +191,8 @@ int cli_put(int argc, char **argv) {
        "write only if the key's current timestamp is T", "T"},
       {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &ttl, "delete the key after DURATION, such as 30s",
        "DURATION"},
+      {"mode", 0, 0, G_OPTION_ARG_FILENAME, &mode,
+       "set the permissions with the value, such as 600", "MODE"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -213,8 +218,12 @@ int cli_put(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "invalid --ttl '%s': expected %s", ttl, expected);
     return CLI_USAGE;
   }
-  Change change = {arguments[0],
-                   {.verb = CLI_VERB_PUT, .ttl_ms = ttl_ms},
+  CliEntry entry = {.action = {.verb = CLI_VERB_PUT, .ttl_ms = ttl_ms}};
+  if (mode != NULL && !cli_entry_parse_mode(&entry, mode)) {
+    cli_fail(CLI_CODE_USAGE, "invalid --mode '%s': expected an octal number from 0 to 777", mode);
+    return CLI_USAGE;
+  }
+  Change change = {arguments[0], entry.action,
                    strcmp(arguments[1], "-") == 0 ? NULL : arguments[1]};
   cli_progress_run_for(change.value == NULL ? STDIN_FILENO : -1);
   return change_key(&change, timestamp, if_timestamp);

@@ -64,6 +64,7 @@ _quorumfs() {
     case $value in
     '') ;;
     OPTIONS) value=":mount option:_quorumfs_mount_options" ;;
+    SOURCE) value=":source:_directories" ;;
     *) value=":$value: " ;;
     esac
     [[ -z $short ]] || specs+=("(--$long)-$short${value:++}[$what]$value")

@@ -33,6 +33,7 @@ typedef struct {
   /* The whole value is UTF-8 without a NUL byte. No frame then ends inside a character. */
   guint32 is_text;
   guint32 continues; /* A QFS_SCAN_DATA follows. */
+  guint64 links; /* The number of names of a file that has or had hard links, and otherwise 0. */
   guint64 timestamp;
   gint64 deadline_ms;
   char version[48]; /* As in user.quorumfs.version, for a value outside a tree. Otherwise empty. */

@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from operator import methodcaller
 
 from feature_cost import Task
-from feature_sides import Etcd, Passthrough, Redis, Side, Step
+from feature_sides import Embedded, Etcd, Passthrough, Redis, Side, Step
 
 BOTH, EMBEDDED, ETCD = ("embedded", "etcd"), ("embedded",), ("etcd",)
 PASSTHROUGH, ETCD_ITSELF = "passthrough", "etcd itself"
@@ -389,6 +389,8 @@ SCRUB, SCRUBBED = "$QFS scrub $M >out 2>&1", "grep -q '^0 corrupt' out"
 NODE_DOWN = "$QFS nodes $M 2 down"
 COPY = "$QFS copy $M $TARGET"
 RSYNC = "rsync -a --modify-window=-1 $M/t ."
+SOURCE = "$ACCESS create t $N $N"
+SWAP, SWAPS = Unit("swap", lambda files: 2 * files), "python3 $TOP/tests/bench/swap.py $COUNT"
 CP_TREE = [Rival("cp -a", Task(["cp -a $M/t ."], [holds(tree="t")]))]
 
 BULK_COMMANDS = [
@@ -469,6 +471,25 @@ BULK_COMMANDS = [
                 Etcd,
             )
         ],
+    ),
+    Row(
+        "apply-unchanged",
+        "apply without changes",
+        FILE,
+        Task(["$QFS apply --from t $M/t >out"], ["grep -qx 'no changes' out"], [SOURCE], pause_s=0),
+        [Rival("rsync -rc onto a mount", Task(["rsync -rci t/ $M/t >out"], ["test ! -s out"], [SOURCE]), Embedded)],
+        EMBEDDED,
+    ),
+    Row(
+        "session",
+        "get and compare-and-swap from Python",
+        SWAP,
+        Task([f"{SWAPS} $QFS $M"], [prints("cat $M/counter", "$COUNT")], has_tree=False),
+        tool(
+            "etcd's HTTP gateway",
+            Task([SWAPS + " ${ETCDCTL##* }"], [prints("$ETCDCTL get --print-value-only counter", "$COUNT")]),
+            Etcd,
+        ),
     ),
     Row(
         "get-tree",

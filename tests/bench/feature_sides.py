@@ -188,7 +188,7 @@ class Embedded(Side):
 
     def start(self, has_tree: bool) -> None:
         if has_tree:
-            self.shell(f"cp -a {self._filled()} $STORE")
+            self.shell(f"cp -a '{self._filled()}' $STORE")
         self.start_engine()
         if has_tree:
             self.adopt_copy()

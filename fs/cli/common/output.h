@@ -31,6 +31,8 @@ typedef struct {
   CliTraits traits;
   gboolean json, quiet, dry_run; /* The common options. */
   const char *mountpoint;        /* If not NULL, every JSON object gets this member. */
+  /* If not NULL, nothing is printed. This object gets the members of a result, and errors in "errors". */
+  json_t *reply;
   guint offers; /* The number of choices that cli_fail_ambiguous has just printed. */
 } CliRun;
 extern CliRun cli_run;

@@ -61,12 +61,20 @@ static int failure(void) {
 }
 
 int cli_rpc_open(const CliStore *store, gboolean writes, CliRpc *out) {
-  *out = (CliRpc){cli_open_control(store, "rpc", writes ? O_RDWR : O_RDONLY), writes, FALSE};
+  if (store != NULL && store->rpc >= 0)
+    *out = (CliRpc){.fd = store->rpc, .writes = TRUE, .is_kept = TRUE};
+  else
+    *out = (CliRpc){.fd = cli_open_control(store, "rpc", writes ? O_RDWR : O_RDONLY),
+                    .writes = writes};
   return out->fd >= 0 ? 0 : failure();
 }
 
+void cli_rpc_keep(CliStore *store) {
+  store->rpc = cli_open_control(store, "rpc", O_RDWR);
+}
+
 void cli_rpc_close(CliRpc *rpc) {
-  if (rpc->fd >= 0)
+  if (rpc->fd >= 0 && !rpc->is_kept)
     cli_fd_close(g_steal_fd(&rpc->fd));
 }
 

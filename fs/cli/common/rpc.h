@@ -15,10 +15,14 @@ typedef struct {
   CliFd fd;
   gboolean writes;   /* The handle can carry the verbs that change something. */
   gboolean was_sent; /* The last request has arrived whole, and may have been executed. */
+  gboolean is_kept;  /* The descriptor belongs to the store. */
 } CliRpc;
 
 /* Opens a handle. Returns 0 or an errno value; cli_rpc_close accepts *out in either case. */
 int cli_rpc_open(const CliStore *store, gboolean writes, CliRpc *out);
+/* Makes cli_rpc_open return the same handle until the store is freed, if the caller may write. That saves
+ * half of the daemon's round trips, but only one request may then be in progress. */
+void cli_rpc_keep(CliStore *store);
 void cli_rpc_close(CliRpc *rpc);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliRpc, cli_rpc_close)
 /* Executes a request. Returns 0 or an errno value, which is EPROTO if the daemon speaks another protocol.

@@ -5,11 +5,17 @@
 #include <string.h>
 #include <unistd.h>
 
-static void append_step(GByteArray *out, const CliStep *step, gconstpointer value, gsize len) {
+/* Appends a step up to its value, which has `len` bytes. */
+static void append_head(GByteArray *out, const CliStep *step, gsize len) {
   const QfsStepHead head = {step->action, step->anchor, (guint32)strlen(step->key), (guint32)len};
   g_byte_array_append(out, (const guint8 *)&head, sizeof head);
   g_byte_array_append(out, (const guint8 *)step->key, head.path_len);
-  g_byte_array_append(out, value, head.value_len);
+}
+
+/* Returns 0, or -1 after printing an error. */
+static int append_step(GByteArray *out, const CliStep *step) {
+  append_head(out, step, step->value != NULL ? step->value->size : 0);
+  return step->value == NULL || cli_value_read(step->value, 0, G_MAXUINT, out) ? 0 : -1;
 }
 
 /* Sends `request` with the encoded `steps`. */
@@ -22,13 +28,8 @@ static int call(CliRpc *rpc, QfsRpcMessage request, const GByteArray *steps,
 /* Appends the piece of a put's value at `offset`. Only the last is short. Returns FALSE after printing an
  * error. */
 static gboolean append_piece(GByteArray *out, const CliStep *step, guint64 offset) {
-  if (step->value != NULL) {
-    gsize size;
-    const guint8 *value = g_bytes_get_data(step->value, &size);
-    if (offset < size)
-      g_byte_array_append(out, value + offset, (guint)MIN(QFS_UPLOAD_PIECE, size - offset));
-    return TRUE;
-  }
+  if (step->value != NULL)
+    return cli_value_read(step->value, offset, QFS_UPLOAD_PIECE, out);
   struct stat st;
   const guint64 size = fstat(STDIN_FILENO, &st) == 0 ? (guint64)st.st_size : 0;
   const guint start = out->len;
@@ -50,7 +51,7 @@ static gboolean append_piece(GByteArray *out, const CliStep *step, guint64 offse
  * `request`. Returns 0, an errno value, or -1 after printing an error. */
 static int encode_put(CliRpc *rpc, QfsRpcMessage *request, const CliStep *step, GByteArray *out,
                       QfsRpcMessage **out_reply) {
-  append_step(out, step, NULL, 0);
+  append_head(out, step, 0);
   const guint value_at = out->len;
   for (guint64 offset = 0;; offset += QFS_UPLOAD_PIECE) {
     if (!append_piece(out, step, offset))
@@ -124,14 +125,10 @@ int cli_batch_send(const CliStore *store, const char *path, CliStep *steps, guin
   umask(request.change.umask);
   g_autoptr(GByteArray) encoded = g_byte_array_new();
   g_autoptr(QfsRpcMessage) reply = NULL;
-  for (const CliStep *step = steps; step < steps + n; step++) {
-    gsize len = 0;
-    gconstpointer value = step->value != NULL ? g_bytes_get_data(step->value, &len) : NULL;
-    if (request.change.is_single && step->action.verb == CLI_VERB_PUT)
-      error = encode_put(&rpc, &request, step, encoded, &reply);
-    else
-      append_step(encoded, step, value, len);
-  }
+  for (const CliStep *step = steps; error == 0 && step < steps + n; step++)
+    error = request.change.is_single && step->action.verb == CLI_VERB_PUT
+                ? encode_put(&rpc, &request, step, encoded, &reply)
+                : append_step(encoded, step);
   if (error < 0)
     return CLI_FAILED;
   if (error == EPERM && reply != NULL)

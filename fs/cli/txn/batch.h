@@ -1,4 +1,4 @@
-/* batch.h - sends the steps of `put`, `delete`, `txn` and `import` to the daemon as one CHANGE. */
+/* batch.h - sends the steps of `put`, `delete`, `txn`, `import` and `apply` to the daemon as one CHANGE. */
 #pragma once
 
 #include "fs/cli/txn/entry.h"
@@ -7,7 +7,7 @@ typedef struct {
   const char *key; /* Relative to the mount point. */
   CliAnchor anchor;
   CliAction action;
-  GBytes *value; /* For a put. A single put without it takes standard input. */
+  const CliValue *value; /* For a put. A single put without it takes standard input. */
   /* Outputs: the key's timestamp after success or after a conflict of this step. */
   guint64 timestamp;
   QfsStepOutcome outcome;

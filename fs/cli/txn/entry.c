@@ -7,7 +7,7 @@ static void entry_free(gpointer data) {
   CliEntry *entry = data;
   g_free(entry->key);
   g_clear_pointer(&entry->whole_key, g_bytes_unref);
-  g_clear_pointer(&entry->value, g_bytes_unref);
+  g_clear_pointer(&entry->value.bytes, g_bytes_unref);
   g_free(entry);
 }
 
@@ -58,8 +58,11 @@ gboolean cli_entry_print(const CliEntry *entry, int top_mode) {
     qfs_json_set_text(line, "type", entry->type == CLI_ENTRY_SYMLINK ? "symlink" : "directory");
   if (action->verb == CLI_VERB_DELETE)
     qfs_json_set_flag(line, "delete", TRUE);
-  if (entry->value != NULL)
-    set_bytes(line, "value", g_bytes_get_data(entry->value, NULL), g_bytes_get_size(entry->value));
+  g_autoptr(GByteArray) value = g_byte_array_new();
+  if (!cli_value_read(&entry->value, 0, G_MAXUINT, value))
+    return FALSE;
+  if (action->verb == CLI_VERB_PUT && entry->type != CLI_ENTRY_DIRECTORY)
+    set_bytes(line, "value", (const char *)value->data, value->len);
   if (action->has_mode)
     set_formatted(line, "mode", "%04o", action->mode);
   if (top_mode >= 0)

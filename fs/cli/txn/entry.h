@@ -1,4 +1,4 @@
-/* entry.h - the input of `txn` and `import`: what is to happen to each key below a directory.
+/* entry.h - the input of `txn`, `import` and `apply`: what is to happen to each key below a directory.
  *
  * Errors: a function that returns an exit status or FALSE has printed its error.
  */
@@ -6,6 +6,8 @@
 
 #include "fs/cli/common/cli.h"
 #include "fs/cli/common/rpc.h"
+#include "fs/cli/txn/json_stream.h"
+#include "fs/cli/txn/value.h"
 
 typedef enum { CLI_ENTRY_VALUE, CLI_ENTRY_DIRECTORY, CLI_ENTRY_SYMLINK } CliEntryType;
 
@@ -13,8 +15,12 @@ typedef struct {
   char *key;         /* Relative to the command's directory. */
   GBytes *whole_key; /* All of a key that has a NUL byte, and otherwise NULL. */
   CliEntryType type;
-  CliAction action; /* A directory or symbolic link has the verb of a put. */
-  GBytes *value;    /* The value of a put or the target of a link; otherwise NULL. */
+  CliAction action;    /* A directory or symbolic link that is to exist has the verb of a put. */
+  CliValue value;      /* The value of a put, or the target of a link, which is in memory. */
+  gboolean goes_alone; /* No transaction can take the file that has this key now. */
+  gboolean replaces;   /* A file of another type has this key now, and will be removed first. */
+  gboolean is_new;     /* `apply` has found no file with this key. */
+  gboolean is_folder;  /* Another store has a value under this key, which ends in '/'. */
   /* Why the input cannot be stored under this name, or NULL. */
   const char *objection;
 } CliEntry;
@@ -36,7 +42,12 @@ int cli_parse_steps(char **words, GPtrArray *entries);
 /* ---- formats.c ---- */
 
 /* What becomes of the member "timestamp". */
-typedef enum { CLI_TIMESTAMPS_IGNORE, CLI_TIMESTAMPS_KEEP, CLI_TIMESTAMPS_CHECK } CliTimestamps;
+typedef enum {
+  CLI_TIMESTAMPS_IGNORE,
+  CLI_TIMESTAMPS_KEEP,
+  CLI_TIMESTAMPS_CHECK,
+  CLI_TIMESTAMPS_CHECK_IF_GIVEN,
+} CliTimestamps;
 
 typedef struct {
   CliTimestamps timestamps;
@@ -50,9 +61,16 @@ typedef struct {
 
 /* Adds the entries of the JSON that `fd` yields. `name` stands for it in messages. Returns an exit status. */
 int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *entries);
+/* Adds the entries of the lines in `array`, which comes from `stream`. */
+gboolean cli_read_array(CliJsonStream *stream, const json_t *array, CliReading *reading,
+                        GPtrArray *entries);
 
 /* ---- names.c ---- */
 
+/* Moves each value whose key is also a directory of the input into that directory, as the file `name`. */
+void cli_index_names(const GPtrArray *entries, const char *name);
 /* Prints an error for each entry that has an objection or whose key cannot be a file below `top`, which
  * is relative to the mount point. Returns TRUE if there is none. */
 gboolean cli_check_names(const GPtrArray *entries, const char *top);
+/* Likewise for one entry on its own. */
+gboolean cli_check_name(const CliEntry *entry, const char *top);

@@ -1,39 +1,24 @@
-/* formats.c - turns the lines of `get --json`, Consul's export and etcdctl's JSON into entries.
- *
- * All input is read before anything is changed. Large values wait in an unnamed temporary file.
- */
+/* formats.c - turns the lines of `get --json`, Consul's export and etcdctl's JSON into entries. */
 #include "fs/cli/txn/entry.h"
 
 #include "fs/cli/txn/members.h"
 #include "fs/util/ttl.h"
-#include "storage/os/plain_file.h"
 #include "storage/record/record.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <glib/gstdio.h>
 #include <string.h>
-#include <unistd.h>
 
 /* Enough for a value of 1 GiB in base64. Jansson counts bytes in an int. */
 #define JSON_MIB_MAX 1536
 /* Enough for a value of a transaction in which every byte is escaped. */
 #define LINE_MIB_MAX 1
 
-/* A large value in the temporary file. */
-typedef struct {
-  CliEntry *entry;
-  gsize offset, len;
-} Spooled;
-
 typedef struct {
   CliJsonStream *stream;
   CliReading *reading;
   GPtrArray *entries;
-  int spool; /* The temporary file, or -1. */
-  gsize spool_size;
-  GArray *spooled;
   char *partition, *namespace; /* Those of Consul's first key, or NULL. */
+  gsize n_pairs;               /* The keys of the current listing of etcd. */
+  gboolean has_values;         /* One of them has a value. */
 } Reader;
 
 #define REFUSE(reader, ...) cli_json_stream_refuse((reader)->stream, __VA_ARGS__)
@@ -126,7 +111,7 @@ static gboolean read_timestamp(const Reader *reader, const json_t *line, const c
   const char *text = json_string_value(member);
   *out_has = member != NULL;
   *out = 0;
-  return member == NULL || (json_is_real(member) && json_real_value(member) == 0) ||
+  return member == NULL || (json_is_number(member) && json_number_value(member) == 0) ||
          (text != NULL && strlen(text) == json_string_length(member) &&
           g_ascii_string_to_unsigned(text, 10, 0, G_MAXUINT64, out, NULL)) ||
          REFUSE_MEMBER(reader, name);
@@ -149,7 +134,7 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
   if (use == CLI_TIMESTAMPS_KEEP &&
       !read_timestamp(reader, line, "timestamp", &action->has_timestamp, &action->timestamp))
     return FALSE;
-  if (use == CLI_TIMESTAMPS_CHECK && !action->has_condition &&
+  if (use >= CLI_TIMESTAMPS_CHECK && !action->has_condition &&
       !read_timestamp(reader, line, "timestamp", &action->has_condition, &action->if_timestamp))
     return FALSE;
   if (action->has_condition)
@@ -158,7 +143,7 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
     return FALSE;
   if (use == CLI_TIMESTAMPS_IGNORE || action->has_timestamp)
     return TRUE;
-  if (action->verb == CLI_VERB_DELETE)
+  if (action->verb == CLI_VERB_DELETE || use == CLI_TIMESTAMPS_CHECK_IF_GIVEN)
     return check_not_null(reader, line, "timestamp");
   return REFUSE(
       reader,
@@ -198,43 +183,11 @@ static CliEntry *add_entry(const Reader *reader, const char *key, gsize len) {
   return entry;
 }
 
-/* Takes ownership of `value`. */
-static gboolean set_value(Reader *reader, CliEntry *entry, GBytes *value) {
-  const Spooled spooled = {entry, reader->spool_size, g_bytes_get_size(value)};
+static gboolean set_value(const Reader *reader, CliEntry *entry, GBytes *value) {
   entry->action.verb = CLI_VERB_PUT;
-  entry->value = value;
-  if (spooled.len <= QFS_INLINE_MAX || reader->reading->admit != NULL)
-    return TRUE;
-  if (reader->spool < 0) {
-    g_autofree char *path = g_build_filename(g_get_tmp_dir(), "quorumfs-XXXXXX", NULL);
-    if ((reader->spool = g_mkstemp_full(path, O_RDWR | O_CLOEXEC, 0600)) >= 0)
-      g_unlink(path);
-  }
-  if (reader->spool < 0 ||
-      !qfs_write_all(reader->spool, g_bytes_get_data(value, NULL), spooled.len)) {
-    cli_fail(cli_code(errno),
-             "%s: cannot keep the large values in %s: %s; set TMPDIR to another directory",
-             cli_run.command, g_get_tmp_dir(), g_strerror(errno));
-    return FALSE;
-  }
-  reader->spool_size += spooled.len;
-  g_array_append_val(reader->spooled, spooled);
-  g_clear_pointer(&entry->value, g_bytes_unref);
-  return TRUE;
-}
-
-static gboolean map_spooled(const Reader *reader) {
-  g_autoptr(GError) error = NULL;
-  g_autoptr(GMappedFile) file = g_mapped_file_new_from_fd(reader->spool, FALSE, &error);
-  if (file == NULL) {
-    cli_error("%s: %s", cli_run.command, error->message);
-    return FALSE;
-  }
-  g_autoptr(GBytes) all = g_mapped_file_get_bytes(file);
-  for (guint i = 0; i < reader->spooled->len; i++) {
-    const Spooled *spooled = &g_array_index(reader->spooled, Spooled, i);
-    spooled->entry->value = g_bytes_new_from_bytes(all, spooled->offset, spooled->len);
-  }
+  if (reader->reading->admit == NULL && entry->type == CLI_ENTRY_VALUE)
+    return cli_value_grow(&entry->value, g_bytes_get_data(value, NULL), g_bytes_get_size(value));
+  entry->value = cli_value_of(g_bytes_ref(value));
   return TRUE;
 }
 
@@ -274,13 +227,13 @@ static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry
            REFUSE(reader, "a check without \"value\" cannot set \"mode\", \"ttl\" or \"expires\"");
   if (mode != NULL && !cli_entry_parse_mode(entry, mode))
     return REFUSE_MEMBER(reader, "mode");
-  entry->action.is_mode_listed = TRUE;
+  entry->action.mode_use = CLI_MODE_LISTED;
   if (!read_deadline(reader, line, &entry->action))
     return FALSE;
   if (entry->type != CLI_ENTRY_VALUE && entry->action.ttl_ms + entry->action.deadline_ms != 0)
     return REFUSE(reader, "only a value can expire");
   entry->action.verb = CLI_VERB_PUT;
-  return is_directory || set_value(reader, entry, g_steal_pointer(&value));
+  return is_directory || set_value(reader, entry, value);
 }
 
 static gboolean read_top_mode(const Reader *reader, const json_t *line) {
@@ -328,10 +281,8 @@ static gboolean add_exported(Reader *reader, const json_t *pair, gsize position,
   CliEntry *entry = add_entry(reader, len > 0 ? name + skipped : "", len - skipped - is_directory);
   entry->type = is_directory ? CLI_ENTRY_DIRECTORY : CLI_ENTRY_VALUE;
   entry->action.verb = CLI_VERB_PUT;
-  if (is_folder && !is_directory)
-    entry->objection = "is a folder with a value, which a directory cannot hold; rename the key or "
-                       "empty its value";
-  return is_directory || set_value(reader, entry, g_steal_pointer(&value));
+  entry->is_folder = is_folder && !is_directory;
+  return is_directory || set_value(reader, entry, value);
 }
 
 static const char *or_default(const char *name) {
@@ -354,53 +305,59 @@ static gboolean check_namespace(Reader *reader, const json_t *pair) {
                 reader->partition, reader->namespace, partition, namespace);
 }
 
-static gboolean read_consul(Reader *reader, const json_t *pairs) {
-  json_t *pair;
-  for (gsize i = 1; (pair = json_array_get(pairs, i - 1)) != NULL; i++) {
-    /* Consul needs no flags, but in any other array plain text might only look like base64. */
-    if (cli_member(pair, "key") != NULL && cli_member(pair, "flags") == NULL)
-      return REFUSE(
-          reader,
-          "element %" G_GSIZE_FORMAT " lacks the \"flags\" of 'consul kv export', so the "
-          "encoding of the values is unknown; if they are base64, as for Consul, convert the "
-          "input with \"jq 'map(.flags //= 0)'\"; if they are plain text, with \"jq '.[]'\"",
-          i);
-    if (!cli_members_check(reader->stream, &consul_format, pair, i) ||
-        !check_namespace(reader, pair))
-      return FALSE;
-    /* Consul's API prints null for an empty value, but nothing in Consul omits the member. */
-    if (!qfs_json_has(pair, "value"))
-      return REFUSE(reader, "element %" G_GSIZE_FORMAT " has no \"value\"", i);
-    reader->reading->flagged += cli_member_integer(pair, "flags") != 0;
-    if (!add_exported(reader, pair, i, FALSE))
-      return FALSE;
-  }
-  return TRUE;
+static gboolean read_consul_pair(Reader *reader, json_t *pair, gsize i) {
+  /* Consul needs no flags, but in any other array plain text might only look like base64. */
+  if (cli_member(pair, "key") != NULL && cli_member(pair, "flags") == NULL)
+    return REFUSE(
+        reader,
+        "element %" G_GSIZE_FORMAT " lacks the \"flags\" of 'consul kv export', so the "
+        "encoding of the values is unknown; if they are base64, as for Consul, convert the "
+        "input with \"jq 'map(.flags //= 0)'\"; if they are plain text, with \"jq '.[]'\"",
+        i);
+  if (!cli_members_check(reader->stream, &consul_format, pair, i) || !check_namespace(reader, pair))
+    return FALSE;
+  /* Consul's API prints null for an empty value, but nothing in Consul omits the member. */
+  if (!qfs_json_has(pair, "value"))
+    return REFUSE(reader, "element %" G_GSIZE_FORMAT " has no \"value\"", i);
+  reader->reading->flagged += cli_member_integer(pair, "flags") != 0;
+  return add_exported(reader, pair, i, FALSE);
 }
 
+static gboolean read_pair(json_t *pair, gsize i, gboolean is_of_etcd, gpointer data) {
+  Reader *reader = data;
+  if (reader->reading->timestamps != CLI_TIMESTAMPS_IGNORE)
+    return REFUSE(reader, "--timestamps needs the lines of 'quorumfs get --json'; the exports of "
+                          "Consul and etcd have no timestamps");
+  if (!is_of_etcd)
+    return read_consul_pair(reader, pair, i);
+  if (!cli_members_check(reader->stream, &etcd_format, pair, i))
+    return FALSE;
+  const gboolean is_leased = cli_member_integer(pair, "lease") != 0;
+  reader->n_pairs++;
+  reader->has_values |= cli_member(pair, "value") != NULL;
+  reader->reading->leased += (guint64)is_leased;
+  return is_leased || add_exported(reader, pair, i, TRUE);
+}
+
+/* The stream has usually passed the keys to read_pair already. */
 static gboolean read_etcd(Reader *reader, json_t *listing) {
   if (!cli_members_check(reader->stream, &listing_format, listing, 0))
     return FALSE;
-  const json_t *pairs = cli_member(listing, "kvs");
+  json_t *pair;
+  for (gsize i = 1; (pair = json_array_get(cli_member(listing, "kvs"), i - 1)) != NULL; i++)
+    if (!read_pair(pair, i, TRUE, reader))
+      return FALSE;
   if (json_is_true(cli_member(listing, "more")) ||
-      cli_member_integer(listing, "count") > (double)json_array_size(pairs))
+      cli_member_integer(listing, "count") > (double)reader->n_pairs)
     return REFUSE(reader, "etcd has listed only a part of the keys; list them without --limit, "
                           "--count-only or a filter");
-  gboolean has_values = FALSE;
-  json_t *pair;
-  for (gsize i = 1; (pair = json_array_get(pairs, i - 1)) != NULL; i++) {
-    if (!cli_members_check(reader->stream, &etcd_format, pair, i))
-      return FALSE;
-    has_values |= cli_member(pair, "value") != NULL;
-    if (cli_member_integer(pair, "lease") != 0)
-      reader->reading->leased++;
-    else if (!add_exported(reader, pair, i, TRUE))
-      return FALSE;
-  }
-  return has_values || json_array_size(pairs) == 0 ||
-         REFUSE(reader,
-                "no key in etcd's listing has a value; list them without --keys-only, or see "
-                "'man quorumfs' if all values really are empty");
+  if (!reader->has_values && reader->n_pairs > 0)
+    return REFUSE(reader,
+                  "no key in etcd's listing has a value; list them without --keys-only, or see "
+                  "'man quorumfs' if all values really are empty");
+  reader->n_pairs = 0;
+  reader->has_values = FALSE;
+  return TRUE;
 }
 
 static gboolean read_value(Reader *reader, json_t *value) {
@@ -409,19 +366,30 @@ static gboolean read_value(Reader *reader, json_t *value) {
     return read_line(reader, value);
   if (!reader->reading->takes_exports)
     return REFUSE(reader, "expected an object with \"key\"; 'quorumfs import' takes exports");
-  if (reader->reading->timestamps != CLI_TIMESTAMPS_IGNORE)
-    return REFUSE(reader, "--timestamps needs the lines of 'quorumfs get --json'; the exports of "
-                          "Consul and etcd have no timestamps");
-  return json_is_array(value) ? read_consul(reader, value) : read_etcd(reader, value);
+  return json_is_array(value) || read_etcd(reader, value);
+}
+
+gboolean cli_read_array(CliJsonStream *stream, const json_t *array, CliReading *reading,
+                        GPtrArray *entries) {
+  Reader reader = {.stream = stream, .reading = reading, .entries = entries};
+  json_t *line;
+  reading->top_mode = -1;
+  for (gsize i = 1; (line = json_array_get(array, i - 1)) != NULL; i++)
+    if (!json_is_object(line))
+      return cli_members_check(stream, &line_format, line, i);
+    else if (!read_line(&reader, line) || !reading->admit(entries))
+      return FALSE;
+  return TRUE;
 }
 
 int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *entries) {
   g_autoptr(CliJsonStream) stream =
       cli_json_stream_new(fd, name, reading->admit != NULL ? LINE_MIB_MAX : JSON_MIB_MAX);
-  g_autoptr(GArray) spooled = g_array_new(FALSE, FALSE, sizeof(Spooled));
-  Reader reader = {stream, reading, entries, .spool = -1, .spooled = spooled};
+  Reader reader = {.stream = stream, .reading = reading, .entries = entries};
   int status = CLI_OK;
   reading->top_mode = -1;
+  if (reading->takes_exports)
+    cli_json_stream_split(stream, read_pair, &reader);
   while (status == CLI_OK) {
     g_autoptr(json_t) value = cli_json_stream_next(stream, &status);
     if (value == NULL)
@@ -430,9 +398,6 @@ int cli_read_entries(int fd, const char *name, CliReading *reading, GPtrArray *e
                  ? CLI_OK
                  : CLI_FAILED;
   }
-  if (status == CLI_OK && reader.spool >= 0 && !map_spooled(&reader))
-    status = CLI_FAILED;
-  cli_fd_close(reader.spool);
   g_free(reader.partition);
   g_free(reader.namespace);
   return status;

@@ -12,6 +12,8 @@ typedef struct CliTree CliTree;
 /* Finds the directory `path`, which need not exist, for a command that changes keys below it. Returns NULL
  * after printing an error. */
 CliPath *cli_find_top(const char *path);
+/* Makes the checks of cli_find_top on a `top` that has its store. Returns FALSE after printing an error. */
+gboolean cli_check_top(const CliPath *top, const char *path);
 
 /* Plans the directories that `entries` name or need below `top`. Both must outlive the result. If `top` is
  * created, it gets `top_mode`, unless that is negative. With `keeps_modes`, existing directories must have
@@ -29,5 +31,7 @@ int cli_tree_create(CliTree *tree, gboolean *out_has_changed);
 CliAnchor cli_tree_anchor(const CliTree *tree, const CliEntry *entry);
 /* Creates the symbolic link of an entry, or replaces another link atomically. */
 int cli_tree_link(const CliTree *tree, const CliEntry *entry, gboolean *out_has_changed);
+/* Removes the directory of an entry, which must be empty. */
+int cli_tree_remove(const CliTree *tree, const CliEntry *entry, gboolean *out_has_changed);
 /* Gives the directories their exact modes. */
 int cli_tree_finish(CliTree *tree);

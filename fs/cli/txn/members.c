@@ -23,9 +23,9 @@ static gboolean is_valid_base64(const char *text, gsize len) {
 static gboolean is_integer(const json_t *value) {
   const char *text = json_string_value(value);
   if (text == NULL) {
-    const double number = json_real_value(value);
+    const double number = json_number_value(value);
     /* A double this large has no fraction. */
-    return json_is_real(value) && (ABS(number) >= 0x1p53 || number == (double)(gint64)number);
+    return json_is_number(value) && (ABS(number) >= 0x1p53 || number == (double)(gint64)number);
   }
   const gsize sign = *text == '-', digits = strspn(text + sign, G_CSET_DIGITS);
   return digits > 0 && sign + digits == json_string_length(value);

@@ -1,6 +1,7 @@
 /* names.c - finds the keys of `txn` and `import` that cannot be files. */
 #include "fs/cli/txn/entry.h"
 
+#include "storage/record/hash.h"
 #include "storage/record/record.h"
 
 #include <string.h>
@@ -25,6 +26,8 @@ static gint by_key(gconstpointer a, gconstpointer b) {
 /* Returns what is wrong with the entry on its own, or NULL. */
 static const char *find_fault(const CliEntry *entry, const char *top) {
   const char *key = entry->key;
+  if (entry->is_folder)
+    return "is a folder with a value, which a directory cannot hold; see 'quorumfs import --index'";
   if (*key == '\0' || *key == '/')
     return *key == '/' ? "begins with '/', but keys are relative to the directory" : "is empty";
   if (g_str_has_suffix(key, "/"))
@@ -41,7 +44,7 @@ static const char *find_fault(const CliEntry *entry, const char *top) {
         QFS_NAME_MAX) " bytes, and a path " G_STRINGIFY(QFS_PATH_MAX);
   gsize len = 0;
   const char *target =
-      entry->type == CLI_ENTRY_SYMLINK ? g_bytes_get_data(entry->value, &len) : NULL;
+      entry->type == CLI_ENTRY_SYMLINK ? g_bytes_get_data(entry->value.bytes, &len) : NULL;
   if (entry->type == CLI_ENTRY_SYMLINK &&
       (len == 0 || len > QFS_PATH_MAX || memchr(target, '\0', len) != NULL))
     return "is a link whose target is empty, too long or contains a NUL byte";
@@ -65,9 +68,41 @@ static const char *find_clash(const GPtrArray *sorted, guint i) {
     if (is_directory)
       break;
     if (next->action.verb == CLI_VERB_PUT)
-      return "is both a file and the directory of other keys";
+      return "is both a file and the directory of other keys; see 'quorumfs import --index'";
   }
   return NULL;
+}
+
+void cli_index_names(const GPtrArray *entries, const char *name) {
+  g_autoptr(GHashTable) directories =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  for (guint i = 0; i < entries->len; i++) {
+    const CliEntry *entry = entries->pdata[i];
+    const gsize len = entry->action.verb == CLI_VERB_PUT ? strnlen(entry->key, QFS_PATH_MAX) : 0;
+    for (gsize end = 1; end <= len; end++)
+      if (entry->key[end] == '/' || (end == len && entry->type == CLI_ENTRY_DIRECTORY))
+        g_hash_table_add(directories, g_strndup(entry->key, end));
+  }
+  for (guint i = 0; i < entries->len; i++) {
+    CliEntry *entry = entries->pdata[i];
+    if (entry->type != CLI_ENTRY_VALUE || entry->action.verb != CLI_VERB_PUT ||
+        entry->whole_key != NULL ||
+        !(entry->is_folder || g_hash_table_contains(directories, entry->key)))
+      continue;
+    g_autofree char *key = entry->key;
+    entry->key = g_build_filename(key, name, NULL);
+    entry->is_folder = FALSE;
+  }
+}
+
+static gboolean admit(const CliEntry *entry, const char *fault) {
+  if (fault != NULL)
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: the key '%s' %s", cli_run.command, entry->key, fault);
+  return fault == NULL;
+}
+
+gboolean cli_check_name(const CliEntry *entry, const char *top) {
+  return admit(entry, entry->objection != NULL ? entry->objection : find_fault(entry, top));
 }
 
 gboolean cli_check_names(const GPtrArray *entries, const char *top) {
@@ -77,12 +112,7 @@ gboolean cli_check_names(const GPtrArray *entries, const char *top) {
   gboolean are_fine = TRUE;
   for (guint i = 0; i < sorted->len; i++) {
     const CliEntry *entry = sorted->pdata[i];
-    const char *fault = entry->objection != NULL ? entry->objection : find_fault(entry, top);
-    if (fault == NULL)
-      fault = find_clash(sorted, i);
-    if (fault != NULL)
-      cli_fail(CLI_CODE_NOT_A_KEY, "%s: the key '%s' %s", cli_run.command, entry->key, fault);
-    are_fine = are_fine && fault == NULL;
+    are_fine &= cli_check_name(entry, top) && admit(entry, find_clash(sorted, i));
   }
   return are_fine;
 }

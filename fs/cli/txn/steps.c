@@ -78,9 +78,13 @@ static int apply(Step step, CliEntry *entry, const char *operand) {
                ? CLI_OK
                : refuse(step, entry, operand, "an octal number from 0 to 777");
   action->verb = step == DELETE ? CLI_VERB_DELETE : CLI_VERB_PUT;
-  if (step != DELETE)
-    entry->value = step == LOAD ? load(operand) : g_bytes_new(operand, strlen(operand));
-  return step == DELETE || entry->value != NULL ? CLI_OK : CLI_FAILED;
+  if (step == DELETE)
+    return CLI_OK;
+  GBytes *value = step == LOAD ? load(operand) : g_bytes_new(operand, strlen(operand));
+  if (value == NULL)
+    return CLI_FAILED;
+  entry->value = cli_value_of(value);
+  return CLI_OK;
 }
 
 int cli_parse_steps(char **words, GPtrArray *entries) {

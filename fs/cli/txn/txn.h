@@ -9,3 +9,10 @@ gboolean cli_txn_check_limits(const GPtrArray *entries);
 /* Runs `entries`, which are all of values, below the directory `top`, and prints the outcome. The missing
  * parents of puts are created first. `path` names `top` in messages. Returns the exit status. */
 int cli_txn_run(const CliPath *top, const char *path, const GPtrArray *entries);
+
+/* ---- txn_command.c ---- */
+
+/* The function `admit` of a CliReading for a transaction. */
+gboolean cli_txn_admit(const GPtrArray *entries);
+/* Checks the entries, creates the directories that they name, and passes the rest to cli_txn_run. */
+int cli_txn_submit(CliPath *top, const char *path, int top_mode, const GPtrArray *entries);

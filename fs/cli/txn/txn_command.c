@@ -30,28 +30,22 @@ static const CliUsage usage = {
     .runs_command = TRUE,
 };
 
-static gboolean admit(const GPtrArray *entries) {
+gboolean cli_txn_admit(const GPtrArray *entries) {
   if (entries->len > LINES_MAX) {
     cli_fail(CLI_CODE_TOO_LARGE, "txn: the input may have at most %u lines", LINES_MAX);
     return FALSE;
   }
-  const CliEntry *last = entries->pdata[entries->len - 1];
+  CliEntry *last = entries->pdata[entries->len - 1];
+  if (last->type == CLI_ENTRY_SYMLINK)
+    last->objection = "is a symbolic link, which only 'quorumfs import' takes";
   return last->type == CLI_ENTRY_DIRECTORY || cli_txn_check_limits(entries);
 }
 
-static int read_input(CliReading *reading, GPtrArray *entries) {
-  const int status = isatty(STDIN_FILENO)
-                         ? CLI_OK
-                         : cli_read_entries(STDIN_FILENO, "standard input", reading, entries);
-  for (guint i = 0; i < entries->len; i++)
-    if (((const CliEntry *)entries->pdata[i])->type == CLI_ENTRY_SYMLINK)
-      ((CliEntry *)entries->pdata[i])->objection =
-          "is a symbolic link, which only 'quorumfs import' takes";
-  return status;
-}
-
-/* Creates the directories that the input names, and runs the rest as the transaction. */
-static int run(CliPath *top, const char *path, int top_mode, const GPtrArray *entries) {
+int cli_txn_submit(CliPath *top, const char *path, int top_mode, const GPtrArray *entries) {
+  if (!cli_txn_check_limits(entries))
+    return CLI_FAILED;
+  if (!cli_check_names(entries, top->key))
+    return CLI_USAGE;
   g_autoptr(GPtrArray) directories = g_ptr_array_new(), values = g_ptr_array_new();
   for (guint i = 0; i < entries->len; i++) {
     CliEntry *entry = entries->pdata[i];
@@ -98,13 +92,10 @@ int cli_txn(int argc, char **argv) {
   if (top == NULL)
     return CLI_FAILED;
   g_autoptr(GPtrArray) entries = cli_entries_new();
-  CliReading reading = {.timestamps = use, .admit = admit, .top_mode = -1};
+  CliReading reading = {.timestamps = use, .admit = cli_txn_admit, .top_mode = -1};
   status = arguments[1] != NULL ? cli_parse_steps(arguments + 1, entries)
-                                : read_input(&reading, entries);
-  if (status != CLI_OK)
-    return status;
-  if (!cli_txn_check_limits(entries))
-    return CLI_FAILED;
-  return cli_check_names(entries, top->key) ? run(top, arguments[0], reading.top_mode, entries)
-                                            : CLI_USAGE;
+           : isatty(STDIN_FILENO)
+               ? CLI_OK
+               : cli_read_entries(STDIN_FILENO, "standard input", &reading, entries);
+  return status == CLI_OK ? cli_txn_submit(top, arguments[0], reading.top_mode, entries) : status;
 }

@@ -19,7 +19,7 @@ import urllib.parse
 
 PROGRAM, MOUNT, WORK, MAN_PAGE = sys.argv[1:]
 KEY, OUTSIDE, SECOND, TARGET = f"{MOUNT}/key", f"{WORK}/outside", f"{WORK}/second", f"{WORK}/target"
-LINES = f"{WORK}/lines"
+LINES, SOURCE = f"{WORK}/lines", f"{WORK}/source"
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("QUORUMFS", "NO_COLOR")}
 ENVIRONMENT.update(TZ="IST-5:30", TERM="xterm")
 SERIAL = itertools.count()
@@ -103,6 +103,12 @@ def with_lines():
     write(LINES, '{"key": "key", "value": "imported"}')
 
 
+def with_source():
+    with_key()
+    os.makedirs(SOURCE, exist_ok=True)
+    write(f"{SOURCE}/key", "applied")
+
+
 def with_deleted_keys():
     for path in KEY, KEY + "2":
         write(path, "old")
@@ -165,6 +171,10 @@ COMMANDS = {
     "delete": Command([f"{OUTSIDE}/key"], [(DISCARDS, with_key, [KEY])]),
     "txn": Command([OUTSIDE, "put", "key", "value"], [(DISCARDS, with_key, [MOUNT, "put", "key", "value"])]),
     "import": Command([OUTSIDE, LINES], [(DISCARDS, with_lines, [MOUNT, LINES])]),
+    "apply": Command(
+        ["--from", SOURCE, OUTSIDE], [(DISCARDS, with_source, ["--from", SOURCE, "--exclude", "[!k]*", MOUNT])]
+    ),
+    "session": Command([OUTSIDE], [], has_json=False),
     "undelete": Command(
         [f"{OUTSIDE}/key"],
         [(CHANGES, with_history, [KEY, KEY + "2"]), (READS, with_history, ["--list", KEY, KEY + "2"])],

@@ -325,9 +325,9 @@ def part_users():
     # The user's scans are open at once, and the last one asks for a snapshot.
     script = f"""
 {open(rpc.__file__).read()}
-error = 0
+error, handles = 0, [open_rpc("{MOUNT}") for _ in range(200)]
 while error == 0:
-    scan = open_rpc("{MOUNT}")
+    scan = handles.pop()
     send(scan, SCAN, data=b"/\\0k\\0")
     error = receive(scan)[0]
 print(error)

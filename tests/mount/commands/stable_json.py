@@ -17,12 +17,13 @@ NAMES_OF_TYPE = {
         timestamp to token undo unit user value value_base64 version""",
     "time": "data_loss_since expires time",
     "integer": """acknowledged automatic_snapshots bytes copied corrupt_rows db_bytes deletes deletions directories
-        disk_bytes disk_free_bytes expired_keys failed gets keys leased_keys lost lost_files lost_rows named_snapshots
-        number pid purged_tombstones puts quota_bytes reclaimed_chunks refused renames repaired_rows replicas restored
-        size size_max_bytes superseded timed_out trash_bytes uid unchanged value_bytes write_quorum""",
-    "boolean": "damaged directory dry_run exists expired in_sync is_undo quorum readable replaced this",
+        disk_bytes disk_free_bytes expired_keys expiring_keys failed gets keys leased_keys lost lost_files lost_rows
+        named_snapshots number pid purged_tombstones puts quota_bytes reclaimed_chunks refused renames repaired_rows
+        replicas restored size size_max_bytes status superseded timed_out trash_bytes uid unchanged value_bytes
+        write_quorum""",
+    "boolean": "atomic damaged directory dry_run exists expired in_sync is_undo quorum readable replaced this",
     "strings": "added changed expiring kept names remedies removed sidecars skipped",
-    "objects": "changes choices entries hosts members node nodes renamed snapshots versions",
+    "objects": "changes choices entries errors hosts members node nodes renamed snapshots versions",
     "object": "author deleted_by history settings",
 }
 HAS_TYPE = {
@@ -93,6 +94,15 @@ def many_keys():
     with open(f"{WORK}/lines") as lines:
         verify("a line of a tree", json.loads(next(lines)), "key value mode timestamp author?")
     check(f"import imported {WORK}/lines", "keys directories expired_keys leased_keys superseded")
+    check("apply --from many applied", "added changed removed atomic expiring_keys")
+    commands.add("session")
+    for request, members in (
+        ({"get": ["a"]}, each("entries", "key value mode timestamp author?")),
+        ({"txn": [{"key": "a", "value": ""}]}, "outcome " + each("entries", "key timestamp")),
+        ({"txn": [{"key": "a", "timestamp": "0"}]}, each("errors", "code message key timestamp")),
+    ):
+        reply = subprocess.check_output([PROGRAM, "session", "many"], input=json.dumps(request), text=True)
+        verify(f"the reply to {request}", json.loads(reply), "status " + members)
 
 
 def watch():

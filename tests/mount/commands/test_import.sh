@@ -143,6 +143,33 @@ is "$(grep -o "jq '[^']*'" <<<"$advice" | cut -d "'" -f 2 | while read -r filter
   jq "$filter" <<<"$array" | import -q advised && cat advised/k && echo
 done | xargs)" "80 ODA=" "an array without flags gets a conversion for base64, and one for plain text"
 
+pairs=$(jq -n '["site", "site/a", "site/a/b", "folder/", "plain"] | map({key: ., flags: 0, value: (. | @base64)})')
+is "$(import -q --index main indexed <<<"$pairs" && cd indexed && grep -r '' | sort | xargs)" \
+  "folder/main:folder/ plain:plain site/a/b:site/a/b site/a/main:site/a site/main:site" \
+  "--index moves a key that is also a prefix into its directory"
+fails_with 2 "'site/a/b' occurs more than once" "--index overwrites no other key" import --index b other <<<"$pairs"
+fails_with 2 "without '/'" "--index takes one name" import --index ../up other <<<"$pairs"
+
+# ---- Memory ----
+
+value=$(head -c 60000 /dev/zero | tr '\0' A)
+repeat() { for i in {1000..1999}; do echo "${1//@/$i}$value${2-}"; done; }
+peak_mib() {
+  python3 -c 'import resource as r, subprocess, sys; subprocess.run(sys.argv[1:], check=True)
+print(r.getrusage(r.RUSAGE_CHILDREN).ru_maxrss >> 10)' "$QUORUMFS" import --dry-run -q big
+}
+# A sanitizer keeps freed memory for a while.
+export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}quarantine_size_mb=1
+limit=$(($(peak_mib </dev/null) + 30))
+passes "the values of lines do not stay in memory" test "$(repeat '{"key":"@","value":"' '"}' | peak_mib)" -lt $limit
+passes "nor do those of Consul" \
+  test "$({ echo [ && repeat '{"key":"@","flags":0,"value":"' '"},' | sed '$s/,$/]/'; } | peak_mib)" -lt $limit
+passes "nor do those of etcd" test "$({ echo '{"header":{},"kvs":[' && repeat '{"key":"YWFh@","value":"' '"},' |
+  sed '$s/,$/]}/; s/YWFh\(.\)\(.\)\(.\)\(.\)/YW\1hYW\2hYW\3hYW\4h/'; } | peak_mib)" -lt $limit
+fails_with 2 "cut off" "a fault after many values is found in time" import big < <(repeat '{"key":"@","value":"' '"}' |
+  head -c 10M)
+passes "and changes nothing" test ! -e big
+
 # ---- Bad input ----
 
 before=$(tree .)
@@ -162,6 +189,13 @@ is "$(tree .)" "$before" "such names change nothing"
 
 refused 2 "line 2: invalid JSON" "invalid JSON is named by its line" '{key: 1}'
 refused 2 "cut off" "input that is cut off is refused" '{"key":"a","value":"b"'
+for text in '[' '[{"key":"a","flags":0,"value":""}' '{"header":{},"kvs":[]' '{"header":{},"count":1'; do
+  refused 2 "cut off" "an export that ends after $text is refused" "$text"
+done
+for text in '[,]' '[{"key":"a","flags":0,"value":""},]' '{"header":{},}' '{"header":{} "kvs":[]}' \
+  '{"header":{},"kvs":[],"kvs":[]}'; do
+  refused 2 "invalid JSON" "$text is refused" "$text"
+done
 refused 2 'line 4: unknown member "vaule"' "a mistyped member is named" $'\n\n{"key":"a","vaule":"b"}'
 refused 2 'has neither "value"' "a key needs a value" '{"key":"a"}'
 refused 2 '"value" must be a string' "a number is no value" '{"key":"a","value":80}'

@@ -142,6 +142,29 @@ is "$(stat -c %i "$mnt/name-2") $(cat "$mnt/name-2")" "$number new" \
 is "$(date -r "$mnt/aimed-at/key" +%F)" 2001-01-01 \
   "a deferred truncation does not overwrite an mtime that was set after the open"
 
+mkdir "$mnt/secrets" && random_bytes 2M >"$work/secret" && echo public | tee "$mnt/secrets/old" >"$mnt/secrets/linked"
+ln "$mnt/secrets/linked" "$mnt/secrets/twin" && mkfifo "$work/slow"
+[ -z "$allow_other" ] || { setfacl -d -m u:1234:r "$mnt/secrets" && setfacl -m u:1234:r "$mnt/secrets/old"; }
+exec 7<"$mnt/secrets/old" 8<"$mnt/secrets/linked"
+for key in new old linked; do
+  before=$(cat "$mnt/secrets/$key" 2>&1)
+  "$QUORUMFS" put -q --mode 600 "$mnt/secrets/$key" - <"$work/slow" &
+  { cat "$work/secret" && during=$(cat "$mnt/secrets/$key" 2>&1); } >"$work/slow"
+  wait $!
+  is "$? $during $(stat -c %a "$mnt/secrets/$key") $(cmp "$mnt/secrets/$key" "$work/secret")" "0 $before 600 " \
+    "--mode sets the mode of the key '$key' together with its value"
+done
+is "$(cat <&7) $(cat <&8)" "public public" "a reader that had the key open does not get the new value"
+exec 7<&- 8<&-
+[ -z "$allow_other" ] || is "$(getfacl -pn "$mnt"/secrets/{new,old} | grep -c '1234.*effective:---')" 2 \
+  "the mode masks an inherited and an existing ACL"
+"$QUORUMFS" put -q --mode 600 "$mnt/secrets/small" first && "$QUORUMFS" put -q --mode 644 "$mnt/secrets/small" second
+"$QUORUMFS" restore -q --at previous "$mnt/secrets/small"
+is "$(cat "$mnt/secrets/small") $(stat -c %a "$mnt/secrets/small")" "first 600" "the trash keeps a value with its mode"
+for mode in '' 4755 u+r; do
+  fails_with 2 "from 0 to 777" "the mode '$mode' is refused" "$QUORUMFS" put --mode "$mode" "$mnt/secrets/bad" x
+done
+
 is_empty "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" \
   "system calls on a path never fail while put replaces the file"
 is_empty "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" \

@@ -15,4 +15,10 @@ is "$(cat "$work/a/app"/* | wc -c)" $((64 * 8000)) "and stores all keys"
 
 keys 64 45000 | "$QUORUMFS" import -q "$work/a/large" && keys 64 3 | "$QUORUMFS" import -q "$work/a/large"
 is "$? $("$QUORUMFS" undelete --list "$work/a/large" | grep -c overwritten)" "0 64" "the trash gets all old values"
+
+mkdir "$work/source" && for i in {0..63}; do random_bytes 8000 >"$work/source/k$i"; done
+fails_with 1 "etcd's --max-request-bytes" "apply --atomic names the limit" \
+  "$QUORUMFS" apply --atomic --from "$work/source" "$work/a/app"
+has "$("$QUORUMFS" apply --from "$work/source" "$work/a/app")" "several steps" "otherwise apply says that it divides"
+passes "and stores all keys too" diff -r "$work/source" "$work/a/app"
 finish

@@ -30,6 +30,9 @@ is "$(head -c 4 "$work/said")" blue "get prints the value that put has stored"
 is "$(tail -c +5 "$work/said" | jq -j .value)" ck80 "get prints several keys and a tree"
 try txn import
 is "$(cat ~/kv/bank/{a,b} ~/kv/new/port)" 990101080 "txn and import store their keys"
+mkdir checkout && echo 81 >checkout/port
+try apply session
+is "$(cat ~/kv/app/port) $(jq -r '.entries[0].value' "$work/said")" "81 990" "apply stores, and session reads"
 try delete status config top
 
 mkdir ~/kv/notes ~/kv/nginx

@@ -28,13 +28,40 @@ play "$read_pair" && xargs <pair.pem >>pairs
 is "$(grep -vE '^cert ([0-9]+) key \1$' pairs; tail -1 pairs) $(stat -c %a pair.pem)" "cert 40 key 40 600" \
   "the reader never sees a mix"
 
+git() { command git -c user.name=me -c user.email=me@example.invalid -c init.defaultBranch=main "$@"; }
+git init -q --bare config.git && git init -q clone && mkdir clone/db && echo 80 >clone/db/port && echo on >clone/flag
+recipe "Deploy from git" >config.git/hooks/post-receive && chmod +x config.git/hooks/post-receive
+push() { git -C clone add -A && git -C clone commit -qm change && HOME=$work git -C clone push -q ../config.git main; }
+push 2>/dev/null && rm clone/flag && echo 81 >clone/db/port
+has "$(push 2>&1)" "2 changes made in one transaction" "a push is deployed"
+is "$(cd kv/config && grep -r '') $(stat -c %a kv/config)" "db/port:81 755" "the store then equals the commit"
+
+recipe "A counter in Python" >counter.py && recipe "A counter in Node.js" >counter.js
+pids=()
+for _ in {1..3}; do
+  HOME=$work python3 counter.py &
+  pids+=($!)
+  HOME=$work node counter.js &
+  pids+=($!)
+done >counted
+wait "${pids[@]}"
+is "$(sort counted | xargs) $(cat kv/visitors)" "1 2 3 4 5 6 6" "concurrent clients each count once"
+
 start_etcd single || exit 1
 etcd_ctl put /web/site home >/dev/null && etcd_ctl put /web/site/about us >/dev/null
 # Debian has no Consul, so this prints what its export would.
 consul() { echo '[{"key": "app/", "flags": 0, "value": ""}, {"key": "app/port", "flags": 0, "value": "ODA="}]'; }
 etcdctl_output=$(etcd_ctl get --prefix /web -w json)
 tools="$(declare -f consul); etcdctl() { echo ${etcdctl_output@Q}; }"
-said=$(play "$tools; $(recipe "Migrate from Consul or etcd")" 2>&1)
-has "$said" "the key 'web/site' is both a file and the directory" "import names the key that cannot be a file"
+passes "the migration succeeds" env HOME="$work" bash -euo pipefail -c "$tools; $(recipe "Migrate from Consul or etcd")"
 is "$(cat kv/app/port) $(cat kv/web/site/index) $(cat kv/web/site/about)" "80 home us" "both stores are migrated"
+
+mount_host a compact=5m && ln -sfn "$work/a" kv || exit 1
+"$QUORUMFS" txn -q kv/app put db/port 80 put key secret mode key 600 && good=$(ls -lR kv/app/ | cut -c-10)
+pin=$(recipe "Return to a known-good state")
+passes "a state of a store in etcd is pinned" env HOME="$work" bash -ec "$(head -n -1 <<<"$pin")"
+"$QUORUMFS" txn -q kv/app put db/port 0 put extra x delete key && "$QUORUMFS" gc -q --history "$work/a"
+passes "it returns after all history is gone" env HOME="$work" bash -ec "$(tail -n 1 <<<"$pin")"
+is "$(cat kv/app/db/port kv/app/key) $(ls -lR kv/app/ | cut -c-10)" "80secret $good" "with its values and modes"
+"$QUORUMFS" umount -q "$work/mirror"
 finish

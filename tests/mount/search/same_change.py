@@ -1,8 +1,9 @@
-"""Gives the same short sequences of puts and deletions to `put` and `delete`, to `txn` and to `import`.
+"""Gives the same short sequences of puts and deletions to `put` and `delete`, and to each other way in WAYS.
 
 Each way gets its own copy of a starting state. After every step the outcomes must agree, and at the end the files and
 the tombstones must. INTENDED lists the differences that the manual allows, apart from the status of a repeated
 deletion. By default, every starting state gets each single step, and the simplest ones each pair.
+`session` and `apply` get only the sequences that they can express.
 """
 
 import argparse
@@ -87,6 +88,7 @@ STATES = {
     "covered directory": State("put d/k old && mount -t tmpfs -o size=16k none d", needs_root=True),
 }
 PAIRED = "no parent", "old key", "former directory"
+WAYS = "single", "txn", "import", "session", "apply"
 DONE = "applied", "superseded"
 
 # (way, a part of its error) for each refusal that `put` and `delete` do not share. It must change no file.
@@ -96,7 +98,19 @@ INTENDED = (
     ("txn", "not a regular file"),  # Nor can a transaction delete a symbolic link or a special file.
     ("import", "but the input"),  # `import` follows no link, and keeps the type of each name.
     ("import", "hard link"),
+    ("apply", "hard link"),
+    ("apply", "expires"),
+    ("apply", "another filesystem"),
 )
+INTENDED += tuple(("session", part) for way, part in INTENDED if way == "txn")
+# In these states, `apply` would replace a file of another type.
+NOT_APPLIED = "file as parent", "empty directory", "directory", "symbolic link", "FIFO"
+
+
+def can_express(way, name, step):
+    if way == "apply":
+        return name not in NOT_APPLIED and step in (STEPS["put"], STEPS["delete"])
+    return way != "session" or step.timestamp is None
 
 
 class Copy:
@@ -119,11 +133,25 @@ class Copy:
         if self.way == "single":
             words = ["delete", step.key] if step.deletes else ["put", step.key, value]
             ended = self.quorumfs(*words, "--json", *["-t", stamp] * bool(stamp), *["--ttl", step.ttl] * bool(step.ttl))
+        elif self.way == "apply":
+            with harness.new_directory() as source:
+                (source / "d").mkdir()
+                if not step.deletes:
+                    (source / step.key).write_text(value)
+                    (source / step.key).chmod(0o666)
+                (source / "d").chmod(0o777)
+                ended = self.quorumfs("apply", "--json", "--force", "--exclude=[!dk]*", "--from", source, ".")
+            ended.stdout = '{"outcome": "applied"}'
         else:
             line = {"key": step.key, "timestamp": stamp, "ttl": step.ttl}
             line |= {"delete": True} if step.deletes else {"value": value}
             given = json.dumps({name: member for name, member in line.items() if member})
-            ended = self.quorumfs(self.way, "--json", *["--timestamps", "keep"] * bool(stamp), ".", given=given)
+            if self.way == "session":
+                ended = self.quorumfs("session", ".", given=f'{{"txn": [{given}]}}')
+                if ended.returncode == 0:
+                    ended.returncode, ended.stderr = json.loads(ended.stdout)["status"], ended.stdout
+            else:
+                ended = self.quorumfs(self.way, "--json", *["--timestamps", "keep"] * bool(stamp), ".", given=given)
         if ended.returncode == 0:
             result = json.loads(ended.stdout)
             return result.get("outcome") or DONE[result["superseded"]], ""
@@ -134,7 +162,8 @@ class Copy:
 
     def uncover(self):
         if self.state.needs_root:
-            must("umount", self.top / self.state.script.split()[-1])
+            # A child of another thread may still have a descriptor that files() opened.
+            must("umount", "--lazy", self.top / self.state.script.split()[-1])
 
     def files(self, with_directories=True):
         found = {}
@@ -161,13 +190,21 @@ class Copy:
         }
 
 
+def is_permanent(path):
+    return path.is_file() and "user.quorumfs.expires" not in os.listxattr(path)
+
+
 def compare(top, name, sequence):
     """Returns the differences, as texts, and the number of intended ones."""
     top.mkdir()
-    single, *others = copies = [Copy(top / way, way, STATES[name]) for way in ("single", "txn", "import")]
+    ways = [way for way in WAYS if all(can_express(way, name, STEPS[step]) for step in sequence)]
+    single, *others = copies = [Copy(top / way, way, STATES[name]) for way in ways]
     differences, intended = [], 0
     try:
         for number, step in enumerate(map(STEPS.get, sequence)):
+            # `apply` has nothing to do for a key that it cannot see or that is to expire, and so leaves no tombstone.
+            if step.deletes and not is_permanent(single.top / step.key):
+                others = [copy for copy in others if copy.way != "apply"]
             expected, reason = single.perform(step, f"new {number}")
             for copy in list(others):
                 before = copy.files(False)
@@ -198,13 +235,18 @@ def compare(top, name, sequence):
 def refuses_all(root):
     """Returns whether each way refuses each step on a read-only mount."""
     with harness.new_directory() as home, contextlib.ExitStack() as stack:
-        copies = [Copy(root / way, way, STATES["key"]) for way in ("single", "txn", "import")]
+        copies = [Copy(root / way, way, STATES["key"]) for way in WAYS]
         before = [copy.files() for copy in copies]
         must("mount", "--bind", "-o", "ro", root, home)
         stack.callback(must, "umount", home)
         for copy in copies:
             copy.top = home / copy.way
-        results = [copy.perform(step, "new") for copy in copies for step in STEPS.values() if step.key == "d/k"]
+        results = [
+            copy.perform(step, "new")
+            for copy in copies
+            for step in STEPS.values()
+            if step.key == "d/k" and can_express(copy.way, "key", step)
+        ]
         is_refused = all(outcome == "refused" and "Read-only" in said for outcome, said in results)
         return is_refused and before == [copy.files() for copy in copies]
 

@@ -1,7 +1,7 @@
 /* get.c - the `quorumfs get` command, which prints the bytes of a value or, with --json, an
  * object that describes one version. get_many.c reads several keys. */
 #include "fs/cli/common/author.h"
-#include "fs/cli/get_many.h"
+#include "fs/cli/get/get_many.h"
 #include "fs/cli/history/when/timeline.h"
 #include "fs/cli/history/when/when.h"
 #include "fs/util/time_xattrs.h"

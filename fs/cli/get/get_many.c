@@ -5,7 +5,7 @@
  * that it always ends inside a line until it is complete. A reader in a pipeline, which cannot see the
  * exit status, then fails on a truncated dump too.
  */
-#include "fs/cli/get_many.h"
+#include "fs/cli/get/get_many.h"
 #include "fs/cli/history/when/when.h"
 #include "fs/util/shell.h"
 
@@ -35,6 +35,7 @@ typedef struct {
   GPtrArray *keys;   /* The result of find_target for each path. */
   QfsRpcMessage request;
   gboolean is_single; /* The user gave one path. */
+  gboolean is_held;   /* The output stays in `out`, for cli_get_lines. */
   int status;
 
   GString *out, *key;
@@ -72,6 +73,8 @@ static int flush(Dump *dump) {
       raise_status(dump, notice->code == CLI_CODE_NOT_FOUND ? GET_NONE : GET_ERROR);
   }
   drop_notices(dump);
+  if (dump->is_held)
+    return 0;
   if (fwrite(dump->out->str, 1, len, stdout) != len || fflush(stdout) != 0) {
     cli_error("cannot write to standard output: %s", g_strerror(errno));
     return REPORTED;
@@ -102,8 +105,16 @@ static void add_notice(Dump *dump, const QfsScanFrame *frame, const char *name, 
 
 static void take_error(Dump *dump, const QfsScanFrame *frame, const char *name) {
   const int error = (int)frame->error;
+  if (dump->is_held && error == ENOENT) {
+    set_key(dump, frame, name, FALSE);
+    if (dump->key->len > 0)
+      cli_get_line_missing(dump->key, dump->out);
+    return;
+  }
   add_notice(dump, frame, name, error == EXDEV ? CLI_CODE_OUTSIDE : cli_code(error),
-             error == EXDEV    ? "a symbolic link in this path leads out of the store"
+             error == EXDEV ? "a symbolic link in this path leads out of the store"
+             : error == EISDIR && dump->is_held
+                 ? "Is a directory (add \"recursive\": true to read the keys below it)"
              : error == EISDIR ? "Is a directory (add --recursive to print the keys below it)"
                                : g_strerror(error));
 }
@@ -122,6 +133,8 @@ static gboolean take_file(Dump *dump, const QfsScanFrame *frame, const char *nam
     return FALSE;
   }
   set_key(dump, frame, name, dump->is_single && !is_given);
+  if (dump->key->len == 0)
+    return FALSE;
   cli_get_line_begin(&dump->line, frame, dump->key, dump->out);
   return TRUE;
 }
@@ -159,6 +172,12 @@ static int take_frame(const QfsScanFrame *frame, const char *name, gpointer data
       cli_get_line_end(&dump->line, dump->out);
   }
   const gsize held = dump->out->len + dump->notice_bytes;
+  if (dump->is_held && held >= HELD_BYTES) {
+    cli_fail(CLI_CODE_TOO_LARGE,
+             "a reply may have at most %u MiB; read fewer keys, or use 'quorumfs get'",
+             HELD_BYTES >> 20);
+    return REPORTED;
+  }
   return dump->is_complete || held >= (dump->has_written ? READ_BYTES : HELD_BYTES) ? flush(dump)
                                                                                     : 0;
 }
@@ -207,6 +226,7 @@ static void print_dump(Dump *dump) {
     g_string_truncate(dump->out, 0);
     drop_notices(dump);
     error = cli_scan(dump->store, &dump->request, take_frame, dump);
+    dump->request.scan.is_live = FALSE;
   }
   if (error > 0)
     cli_fail(error == ENOENT ? CLI_CODE_FAILED : cli_code(error), "%s: %s: %s", dump->store->path,
@@ -224,10 +244,11 @@ static void add_text(Dump *dump, const char *text) {
 
 /* Returns the key to which the path leads, or NULL after printing an error. The daemon follows the links, at
  * its point in time, and would do so beneath a mount too. Only then must they be followed here as well. */
-static char *find_target(const CliPath *found, const char *path, gboolean is_live) {
-  if (!is_live || found->store->hidden->len == 0)
-    return g_strdup(found->key);
-  g_autoptr(CliPath) target = cli_find_in(found->store, path, CLI_PATH_FOLLOW);
+static char *find_target(const CliStore *store, const char *key, const char *path,
+                         gboolean is_live) {
+  if (!is_live || store->hidden->len == 0)
+    return g_strdup(key);
+  g_autoptr(CliPath) target = cli_find_in(store, path, CLI_PATH_FOLLOW);
   return target != NULL ? g_strdup(target->key) : NULL;
 }
 
@@ -236,7 +257,7 @@ static char *find_target(const CliPath *found, const char *path, gboolean is_liv
 static gboolean add_path(Dump *dump, const char *path, gboolean is_live) {
   g_autoptr(CliPath) found = cli_find(path, CLI_PATH_FOLLOW | CLI_PATH_KEEP_STORE_LINKS);
   g_autofree char *target = found != NULL && !cli_refuse_reserved(path, found->key)
-                                ? find_target(found, path, is_live)
+                                ? find_target(found->store, found->key, path, is_live)
                                 : NULL;
   if (target == NULL) {
     raise_status(dump, GET_ERROR);
@@ -302,6 +323,38 @@ static void read_paths(Dump *dump, char **paths, const char *when) {
     raise_status(dump, GET_ERROR);
   else
     print_dump(dump);
+}
+
+int cli_get_lines(const CliPath *top, const GPtrArray *keys, gboolean is_recursive, GString *out) {
+  g_autoptr(GPtrArray) targets = g_ptr_array_new_with_free_func(g_free);
+  g_autoptr(GByteArray) texts = g_byte_array_new();
+  g_autoptr(GArray) notices = g_array_new(FALSE, FALSE, sizeof(Notice));
+  g_autoptr(GString) name = g_string_new(NULL);
+  g_array_set_clear_func(notices, notice_clear);
+  Dump dump = {.store = top->store,
+               .given = (GPtrArray *)keys,
+               .paths = texts,
+               .keys = targets,
+               .request = {.verb = QFS_VERB_SCAN,
+                           .scan = {.is_recursive = is_recursive,
+                                    .is_live = !is_recursive && keys->len == 1}},
+               .is_held = TRUE,
+               .out = out,
+               .key = name,
+               .notices = notices};
+  add_text(&dump, top->store->path);
+  for (guint i = 0; i < keys->len; i++) {
+    g_autofree char *key = g_build_filename(top->key, keys->pdata[i], NULL),
+                    *path = g_build_filename(top->absolute, keys->pdata[i], NULL);
+    g_ptr_array_add(targets, find_target(top->store, key, path, TRUE));
+    if (targets->pdata[i] == NULL)
+      return GET_ERROR;
+    add_text(&dump, key);
+  }
+  g_autoptr(GBytes) data = dump.request.data = g_bytes_new_static(texts->data, texts->len);
+  if (keys->len > 0)
+    print_dump(&dump);
+  return dump.status;
 }
 
 int cli_get_many(char **paths, gboolean is_recursive, const char *when) {

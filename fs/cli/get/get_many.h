@@ -21,6 +21,9 @@ enum { GET_NONE = 1, GET_ERROR = 2 };
 /* Prints a line for each of the `paths`, and with `is_recursive` for each key below them. `when` selects
  * a snapshot, or is NULL. Blocks on the mount and on standard output. Returns the exit status. */
 int cli_get_many(char **paths, gboolean is_recursive, const char *when);
+/* Puts such lines into `out`, for the `keys` below the directory `top`. Their keys are relative to that too,
+ * and "" is `top` itself. A missing key has a line with the timestamp 0. Returns CLI_OK or GET_ERROR. */
+int cli_get_lines(const CliPath *top, const GPtrArray *keys, gboolean is_recursive, GString *out);
 
 /* Receives a frame, whose data follows its `name`. A result other than 0 ends the scan. */
 typedef int (*CliScanTake)(const QfsScanFrame *frame, const char *name, gpointer data);
@@ -43,6 +46,8 @@ typedef struct {
 /* Appends the line for a QFS_SCAN_FILE to `out`, up to the beginning of its value. */
 void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
                         GString *out);
+/* Appends the whole line of a missing key. */
+void cli_get_line_missing(const GString *key, GString *out);
 /* Appends a part of the value. */
 void cli_get_line_add(CliGetLine *line, const char *data, gsize len, GString *out);
 /* Appends the rest of the line. */

@@ -1,6 +1,6 @@
 /* get_lines.c - writes the JSON line of a key, without holding a large value in memory. */
 #include "fs/cli/common/author.h"
-#include "fs/cli/get_many.h"
+#include "fs/cli/get/get_many.h"
 #include "storage/record/decimal.h"
 #include "storage/record/hash.h"
 
@@ -67,9 +67,7 @@ static void append_text(GString *out, const char *text, gsize len) {
   }
 }
 
-void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
-                        GString *out) {
-  *line = (CliGetLine){.file = *file, .top_mode = line->top_mode};
+static void append_key(const GString *key, GString *out) {
   if (g_utf8_validate_len(key->str, key->len, NULL)) {
     g_string_append(out, "{\"key\":\"");
     append_text(out, key->str, key->len);
@@ -78,6 +76,17 @@ void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GStrin
     g_string_append(out, "{\"key_base64\":\"");
     g_string_append(out, encoded);
   }
+}
+
+void cli_get_line_missing(const GString *key, GString *out) {
+  append_key(key, out);
+  g_string_append(out, "\",\"timestamp\":\"0\"}\n");
+}
+
+void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
+                        GString *out) {
+  *line = (CliGetLine){.file = *file, .top_mode = line->top_mode};
+  append_key(key, out);
   if (S_ISDIR(file->mode)) {
     g_string_append(out, "\",\"type\":\"directory");
     return;

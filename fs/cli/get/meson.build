@@ -1,0 +1,1 @@
+program_sources += files('get.c', 'get_lines.c', 'get_many.c')

@@ -1,0 +1,213 @@
+/* session_command.c - the `quorumfs session` command, which answers each line of JSON with one line.
+ *
+ * A request runs the code of `get --json` or `txn`, whose results and errors are collected in cli_run.reply.
+ * The store stays open between requests that follow each other closely, but DIR is resolved for each.
+ */
+#include "fs/cli/get/get_many.h"
+#include "fs/cli/txn/import_tree.h"
+#include "fs/cli/txn/members.h"
+#include "fs/cli/txn/txn.h"
+#include "storage/os/plain_file.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Enough for a transaction in which every byte is escaped. */
+#define LINE_MIB_MAX 8
+/* An open store blocks an unmount, so it is closed after this much silence. */
+#define IDLE_MS 20
+/* It also misses new mounts inside it, so it is opened anew this often. */
+#define OPEN_US G_USEC_PER_SEC
+
+static const CliUsage usage = {
+    .arguments = "DIR",
+    .summary = "Answer each line of JSON on standard input with one line, for programs that read\n"
+               "and change keys below DIR, a directory in a mounted store. Requests:\n\n"
+               "  {\"id\":1,\"get\":[\"a\",\"b\"]}\n"
+               "  {\"id\":2,\"get\":[\"tree\"],\"recursive\":true}\n"
+               "  {\"id\":3,\"txn\":[{\"key\":\"a\",\"value\":\"8\",\"timestamp\":\"T\"}]}",
+    .description =
+        "A reply has the request's \"id\", the \"status\" of 'get' or 'txn', and \"entries\" or\n"
+        "\"errors\". An entry of a transaction takes effect only if its key still has its\n"
+        "\"timestamp\", which is \"0\" for an absent key.\n",
+    .min = 1,
+    .max = 1,
+};
+
+static const CliFormat request_format = {
+    (const CliMember[]){
+        {"id", CLI_MEMBER_ANY, NULL},
+        {"get", CLI_MEMBER_ANY, "a key or an array of keys, without NUL bytes"},
+        {"recursive", CLI_MEMBER_FLAG, NULL},
+        {"txn", CLI_MEMBER_ARRAY, NULL},
+        {0},
+    },
+    "; a request has \"get\" or \"txn\"",
+};
+
+typedef struct {
+  char *path; /* DIR, as an absolute path. */
+  CliJsonStream *input;
+  CliPath *top; /* What DIR was for the last request, or NULL while the store is closed. */
+  gint64 opened_us;
+} Session;
+
+static void close_store(gpointer data) {
+  Session *session = data;
+  g_clear_pointer(&session->top, cli_path_free);
+}
+
+/* Brings session->top up to date. Returns FALSE after an error. */
+static gboolean find_top(Session *session, CliPathFlags flags) {
+  const gint64 now_us = g_get_monotonic_time();
+  if (now_us - session->opened_us > OPEN_US)
+    close_store(session);
+  if (session->top != NULL && cli_path_is_current(session->top, session->path))
+    return TRUE;
+  g_autoptr(CliPath) last = session->top;
+  CliPath *top = session->top =
+      last != NULL ? cli_find_in(last->store, session->path, flags | CLI_PATH_FOLLOW)
+                   : cli_find(session->path, flags | CLI_PATH_FOLLOW);
+  if (top == NULL)
+    return FALSE;
+  if (last != NULL) {
+    top->store = g_steal_pointer(&last->store);
+  } else {
+    session->opened_us = now_us;
+    cli_rpc_keep(top->store);
+  }
+  return cli_check_top(top, session->path);
+}
+
+/* ---- Requests ---- */
+
+/* Appends the lines of the keys to `lines`. */
+static int run_get(Session *session, const json_t *request, GString *lines) {
+  const json_t *given = cli_member(request, "get");
+  const gboolean is_list = json_is_array(given);
+  g_autoptr(GPtrArray) keys = g_ptr_array_new();
+  for (gsize i = 0; i < (is_list ? json_array_size(given) : 1); i++) {
+    const json_t *element = is_list ? json_array_get(given, i) : given;
+    const char *key = json_string_value(element);
+    if (key == NULL || strlen(key) != json_string_length(element)) {
+      cli_member_refuse(session->input, &request_format, "get");
+      return CLI_USAGE;
+    }
+    g_ptr_array_add(keys, (gpointer)key);
+  }
+  if (!find_top(session, 0))
+    return GET_ERROR;
+  for (guint i = 0; i < keys->len; i++)
+    if (strcmp(keys->pdata[i], ".") == 0)
+      keys->pdata[i] = (gpointer) "";
+    else if (!cli_check_name(&(CliEntry){.key = keys->pdata[i]}, session->top->key))
+      return GET_ERROR;
+  return cli_get_lines(session->top, keys, json_is_true(cli_member(request, "recursive")), lines);
+}
+
+static int run_txn(Session *session, const json_t *request) {
+  g_autoptr(GPtrArray) entries = cli_entries_new();
+  CliReading reading = {.timestamps = CLI_TIMESTAMPS_CHECK_IF_GIVEN, .admit = cli_txn_admit};
+  return cli_read_array(session->input, cli_member(request, "txn"), &reading, entries) &&
+                 find_top(session, CLI_PATH_CHANGES)
+             ? cli_txn_submit(session->top, session->path, reading.top_mode, entries)
+             : CLI_FAILED;
+}
+
+static int run(Session *session, json_t *request, GString *lines) {
+  const gboolean gets = cli_member(request, "get") != NULL;
+  if (json_is_object(request) && !cli_members_check(session->input, &request_format, request, 0))
+    return CLI_USAGE;
+  if (gets == (cli_member(request, "txn") != NULL) ||
+      (!gets && json_is_true(cli_member(request, "recursive")))) {
+    cli_json_stream_refuse(session->input, "expected an object with either \"get\" or \"txn\", "
+                                           "of which only \"get\" can be \"recursive\"");
+    return CLI_USAGE;
+  }
+  return gets ? run_get(session, request, lines) : run_txn(session, request);
+}
+
+/* ---- Replies ---- */
+
+/* Escapes all but ASCII, because some libraries end a line at characters such as U+2028. Newlines, which
+ * separate the entries, become commas. */
+static void append_ascii(GString *out, const char *json, gsize len) {
+  for (const char *at = json, *end = json + len; at < end; at = g_utf8_next_char(at)) {
+    const gunichar c = (guchar)*at < 0x80 ? (gunichar)*at : g_utf8_get_char(at);
+    if (c < 0x80)
+      g_string_append_c(out, c == '\n' ? ',' : (char)c);
+    else if (c < 0x10000)
+      g_string_append_printf(out, "\\u%04x", c);
+    else
+      g_string_append_printf(out, "\\u%04x\\u%04x", 0xd7c0 + (c >> 10), 0xdc00 + (c & 0x3ff));
+  }
+}
+
+/* `lines` is NULL unless the reply has entries that `get` has formatted. */
+static gboolean send_reply(const json_t *request, int status, json_t *members,
+                           const GString *lines) {
+  g_autoptr(json_t) reply =
+      json_pack("{sO*si}", "id", json_object_get(request, "id"), "status", status);
+  json_object_update(reply, members);
+  json_object_del(reply, "command");
+  g_autofree char *text = qfs_json_text(reply, FALSE);
+  g_autoptr(GString) out = g_string_new(NULL);
+  append_ascii(out, text, strlen(text) - strlen("}\n"));
+  if (lines != NULL) {
+    g_string_append(out, ",\"entries\":[");
+    append_ascii(out, lines->str, MAX(lines->len, 1) - 1);
+    g_string_append_c(out, ']');
+  }
+  g_string_append(out, "}\n");
+  return qfs_write_all(STDOUT_FILENO, out->str, out->len);
+}
+
+static int serve(Session *session) {
+  for (;;) {
+    g_autoptr(json_t) members = cli_run.reply = json_object();
+    g_autoptr(GString) lines = g_string_new(NULL);
+    int status;
+    g_autoptr(json_t) request = cli_json_stream_next_line(session->input, &status);
+    const gboolean has_line = request != NULL || status == CLI_USAGE;
+    if (request != NULL)
+      status = run(session, request, lines);
+    status = cli_exit_status(status);
+    cli_run.reply = NULL;
+    if (!has_line)
+      return cli_json_stream_end(session->input);
+    if (status != CLI_OK && status != CLI_CONFLICT) /* The store may have been mounted anew. */
+      close_store(session);
+    if (!send_reply(request, status, members,
+                    status == CLI_OK && cli_member(request, "get") != NULL ? lines : NULL)) {
+      cli_error("cannot write to standard output: %s", g_strerror(errno));
+      return CLI_UNKNOWN;
+    }
+  }
+}
+
+int cli_session(int argc, char **argv) {
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
+  if (arguments == NULL)
+    return status;
+  signal(SIGPIPE, SIG_IGN);
+  g_autofree char *here = *arguments[0] != '/' ? getcwd(NULL, 0) : NULL,
+                  *path = g_build_filename(here != NULL ? here : "", arguments[0], NULL);
+  g_autoptr(CliPath) top = cli_find_top(path);
+  if (top == NULL)
+    return CLI_FAILED;
+  g_clear_pointer(&top, cli_path_free);
+  /* A working directory in the store would block an unmount too. */
+  if (*path == '/' && chdir("/") != 0)
+    return cli_rpc_failed("/", errno, NULL);
+  g_autoptr(CliJsonStream) input =
+      cli_json_stream_new(STDIN_FILENO, "standard input", LINE_MIB_MAX);
+  Session session = {.path = path, .input = input};
+  cli_json_stream_on_idle(input, IDLE_MS, close_store, &session);
+  cli_run.json = TRUE;
+  status = serve(&session);
+  close_store(&session);
+  return status;
+}

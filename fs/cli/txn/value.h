@@ -1,0 +1,25 @@
+/* value.h - the values that a command holds until it has checked all of its input.
+ *
+ * The first few megabytes stay in memory. The rest waits in an unnamed temporary file, which lasts until the
+ * process exits. If that file cannot be created, all small values stay in memory.
+ *
+ * Errors: a function that returns FALSE has printed its error.
+ *
+ * Threading: call these functions from the main thread only.
+ */
+#pragma once
+
+#include <glib.h>
+
+typedef struct {
+  GBytes *bytes;  /* NULL if the value is in the temporary file, or if there is no value. */
+  guint64 offset; /* Its place in the temporary file. */
+  guint64 size;
+} CliValue;
+
+/* Returns a value that stays in memory. Takes ownership of `bytes`. */
+CliValue cli_value_of(GBytes *bytes);
+/* Adds `len` bytes to a value that began as {0}. No other value may grow between two calls for one value. */
+gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len);
+/* Appends up to `max` bytes of the value, from `offset` on, to `out`. */
+gboolean cli_value_read(const CliValue *value, guint64 offset, gsize max, GByteArray *out);
