@@ -17,8 +17,8 @@
 
 #include <string.h>
 
-/* A directory is listed when this many lookups in it have missed the kernel's cache. */
-#define LOOKUPS_TO_LIST 8
+/* A directory is listed when the store has found this many names absent in it. */
+#define MISSES_TO_LIST 8
 
 typedef struct {
   QfsCall call;
@@ -137,6 +137,19 @@ static void reply_lookup_failure(QfsCall *call, const QfsRequest *get) {
   qfs_reply_entry(call, &entry);
 }
 
+static void listed_for_lookups(QfsRequest *request, gpointer fs) {
+  qfs_fs_request_end(fs, request); /* The listing only fills the engine's cache, so it may fail. */
+}
+
+/* Lists the start of a directory, so that the engine knows its absent names. No lookup waits for that
+ * listing, which must pass all tombstones and await each timed-out write in the directory. */
+static void list_for_lookups(QfsFs *fs, guint64 directory) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, listed_for_lookups, fs);
+  request->key = qfs_dir_text(directory);
+  request->list.limit = fs->sharing->page_entries;
+  qfs_fs_submit(fs, request);
+}
+
 static void lookup_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK && request->status != QFS_NOT_FOUND) {
@@ -158,8 +171,12 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
         call->generation == fs->generation)
       /* The file was deleted without the kernel's involvement. */
       qfs_inode_lose_name_locked(fs, inode, request->key);
+    const guint64 directory = call->dir->st_ino;
+    const gboolean lists = fs->sharing->has_replicas && ++call->dir->misses == MISSES_TO_LIST;
     qfs_fs_unlock(fs);
     reply_absent(call, request->key);
+    if (lists)
+      list_for_lookups(fs, directory);
     return;
   }
   if (qfs_names_result_is_stale_locked(fs, request->key, request->record) &&
@@ -200,27 +217,6 @@ static void run_lookup(QfsCall *call) {
     request->flags.get = fs->sharing->lookup_flags;
     qfs_call_submit_locked(call, request, lookup_done);
   }
-}
-
-static void listed_for_lookups(QfsRequest *request, gpointer fs) {
-  qfs_fs_request_end(fs, request); /* The listing only fills the engine's cache, so it may fail. */
-}
-
-/* Runs a lookup, and lists the start of a directory in which many names are looked up. The engine then
- * knows its absent names, and reads the others from one replica instead of two. No lookup waits for
- * that listing, which must pass all tombstones and await each timed-out write in the directory. */
-static void start_lookup(QfsCall *call) {
-  QfsFs *fs = call->fs;
-  const guint64 directory = call->dir->st_ino;
-  const gboolean lists =
-      fs->sharing->has_replicas && g_atomic_int_add(&call->dir->lookups, 1) == LOOKUPS_TO_LIST - 1;
-  run_lookup(call);
-  if (!lists)
-    return;
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, listed_for_lookups, fs);
-  request->key = qfs_dir_text(directory);
-  request->list.limit = fs->sharing->page_entries;
-  qfs_fs_submit(fs, request);
 }
 
 /* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
@@ -280,7 +276,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   if (qfs_control_owns_child(call->dir, name))
     qfs_control_lookup(call);
   else
-    start_lookup(call);
+    run_lookup(call);
 }
 
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {
