@@ -1,6 +1,7 @@
 /* process_limits.c - raises and checks the daemon's resource limits. See process_limits.h. */
 #include "fs/daemon/process_limits.h"
 
+#include <malloc.h>
 #include <pthread.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -14,6 +15,9 @@
 /* Virtual address space that the daemon and each node require. Most of it is never touched. */
 #define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30)
 #define MEMORY_BYTES_OF_NODE (100u << 20)
+/* The largest request has 1 MiB, and a read of that size allocates about three times as much. */
+#define HEAP_BLOCK_MAX_BYTES (2 << 20)
+#define HEAP_SPARE_BYTES (4 << 20)
 
 void qfs_process_limits_raise(void) {
   static const int resources[] = {RLIMIT_AS,     RLIMIT_CPU,   RLIMIT_DATA, RLIMIT_FSIZE,
@@ -25,6 +29,10 @@ void qfs_process_limits_raise(void) {
     limit.rlim_cur = limit.rlim_max;
     setrlimit(resources[i], &limit);
   }
+#ifdef M_TRIM_THRESHOLD
+  mallopt(M_MMAP_THRESHOLD, HEAP_BLOCK_MAX_BYTES);
+  mallopt(M_TRIM_THRESHOLD, HEAP_SPARE_BYTES);
+#endif
 }
 
 static gpointer wait_for_all(gpointer gate) {

@@ -9,7 +9,9 @@
 #include <glib.h>
 
 /* Raises the soft limits on memory, processor time, file size, open files and processes to the hard
- * limits. The caller's soft limits were chosen for its own work, and not for a daemon. */
+ * limits. The caller's soft limits were chosen for its own work, and not for a daemon.
+ * Also raises the amount of free memory that malloc keeps. By default, glibc returns the buffers of
+ * each large read to the kernel, and the next read takes a page fault for each of their pages. */
 void qfs_process_limits_raise(void);
 
 /* If a limit is too low for a store with

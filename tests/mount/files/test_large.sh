@@ -41,4 +41,16 @@ peak_kib=$(awk '/^VmHWM/ { print $2 }' "/proc/$daemon/status")
 passes "the daemon's peak memory is still below 200 MiB after put ($((peak_kib / 1024)) MiB)" \
   test "$peak_kib" -lt $((200 * 1024))
 passes "rm removes the large files" rm "$mnt/large" "$mnt/again"
+
+# A new daemon that reads 90 MB of text must not take a page fault for each of their 22,000 pages.
+if ! is_over_etcd; then
+  seq 11000000 >"$mnt/text"
+  unmount_store
+  mount_store || exit 1
+  page_faults() { awk '{ print $10 }' "/proc/$daemon/stat"; }
+  faults=$(page_faults)
+  cat "$mnt/text" >/dev/null
+  faults=$(($(page_faults) - faults))
+  passes "the daemon reuses the buffers of large reads ($faults page faults)" test "$faults" -lt 8000
+fi
 finish
