@@ -142,8 +142,8 @@ def beside_etcd(operation: str, rows: Sequence[Row]) -> list[Row]:
     return [replace(row, rivals=[*row.rivals, Rival(ETCD_ITSELF, task, Etcd, ETCD)]) for row in rows]
 
 
-IDLE_S = 2.5  # Within this time after the last write, the nodes record that the store is idle.
-EDIT = Task(["echo new >$M/t/d0/k0"], ["grep -qx new $M/t/d0/k0"], caches=[WARM, f"sleep {IDLE_S}"], pause_s=IDLE_S)
+IDLE_S = 3.5  # Within this time after a change, the directory's times are stored and the store is idle again.
+EDIT = Task(["$ACCESS replace $M/t $N 1 1"], [holds(1, "1")], caches=[WARM, f"sleep {IDLE_S}"], pause_s=IDLE_S)
 LIST = "ls -lR $M/t >out"
 LISTED = lines("grep ' 1024 .* k' out")
 WIDE = ["mkdir $M/t; cd $M/t; seq -f k%.0f $N | xargs truncate -s 1024"]
@@ -166,7 +166,7 @@ READS = [
 ]
 
 CHANGES = [
-    access("edit-idle", "one edit in an idle store", ONCE, EDIT, unmounts=False),
+    access("edit-idle", "one save by renaming in an idle store", ONCE, EDIT, unmounts=False),
     overwrite("overwrite", "overwrite of one of many keys", "put"),
     overwrite("overwrite-8", "overwrite, 8 clients", "put", clients=8),
     overwrite("overwrite-sync", "overwrite and fsync", "put-durable", TENTH),
