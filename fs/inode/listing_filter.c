@@ -16,7 +16,8 @@ struct QfsListingFilter {
   /* Maps each key that has changed since the listing began to TRUE if it was absent then. */
   GTree *keys;
   char *reached; /* The last key of the latest page, or NULL. */
-  /* Keys up to this one, which may be NULL, may have been removed without an entry in `keys`. */
+  /* To save memory, `keys` omits the removals of keys up to this one. If such a key is added, it may
+   * have existed when the listing began, so the filter must not hide it. NULL if none was omitted. */
   char *uncertain;
   gsize bytes;
   gboolean has_overflowed;

@@ -40,9 +40,10 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
-/* Returns TRUE if a repair of the record of `key` is queued or running and is worth waiting for,
- * because versions can be sent to replicas (qfs_can_replicate) and the repair has not had to wait
- * for an unreadable replica, and is not held up by a request that waits for a quorum. */
+/* Returns TRUE if the record of `key` is being repaired, and the repair should finish soon. It may
+ * not in three cases: versions cannot be sent to replicas at present (qfs_can_replicate), the repair
+ * has already had to wait for an unreadable replica, or it is queued behind a request that waits for
+ * a quorum. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_init(QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);

@@ -20,9 +20,12 @@
 
 typedef struct {
   EtcdMirror *mirror;
-  /* Maps the keys in ETCD_TAILS of listed files, until they are fetched, to the size of their data. */
+  /* The listed files whose inline data has not been fetched yet. It maps the key of that data in
+   * ETCD_TAILS to its size. */
   GTree *unread;
-  guint64 directory;       /* The directory of the listed file whose data was last missing. */
+  /* The directory in which a get last had to fetch the data of a listed file. A second such get
+   * there starts the reading ahead. */
+  guint64 directory;
   GHashTable *directories; /* Maps the number of a directory to the state of its lookups. */
 } EtcdReadAhead;
 

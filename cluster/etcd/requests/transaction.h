@@ -59,8 +59,8 @@ gboolean etcd_mirror_txn_run(EtcdMirrorTxn *transaction, EtcdCall *call);
 void etcd_mirror_txn_note_commit(EtcdMirrorTxn *transaction, gint64 revision);
 /* Frees the resources of the transaction, which can then be run again. */
 void etcd_mirror_txn_clear(EtcdMirrorTxn *transaction);
-/* Makes `txn` fail if a file has one of the decision's new numbers. A host that has returned to a
- * snapshot may have used them already. */
+/* Adds the condition that the numbers which the decision gives to new files are still unused. If this
+ * host's virtual machine has returned to a snapshot, it may have handed them out once before. */
 void etcd_mirror_txn_guard_numbers(const EtcdMirrorTxn *transaction, EtcdTxn *txn);
 
 /* Adds the etcd puts and deletes for the records that `decision` writes to `txn`. Changes of the

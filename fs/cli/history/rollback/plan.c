@@ -30,7 +30,9 @@ typedef struct {
   const char *top;      /* The path to roll back. */
   GHashTable *renamed;  /* Maps the path of each directory that is renamed to its present path. */
   GHashTable *vacated;  /* The set of those present paths. */
-  GHashTable *stranded; /* The identities of the files whose old paths are left alone. */
+  /* The identities of the files that cannot return to their old paths, because the plan leaves those
+   * paths alone. If such a file now has another name, it must stay there, or it would be lost. */
+  GHashTable *stranded;
   GHashTable *links; /* Maps a QfsRestoreNode.link to a GPtrArray of one step for each version. */
   Shortcut *shortcut;
 } Planner;
