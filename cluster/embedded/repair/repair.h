@@ -42,8 +42,8 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 /* Returns TRUE if the record of `key` is being repaired, and the repair should finish soon. It may
  * not in three cases: versions cannot be sent to replicas at present (qfs_can_replicate), the repair
- * has already had to wait for an unreadable replica, or it is queued behind a request that waits for
- * a quorum. */
+ * has already had to wait for an unreadable replica, or it is held up by a request that waits for a
+ * quorum. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_init(QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);

@@ -28,6 +28,14 @@ for file in small large sparse; do
   done
 done
 
+export RESTIC_REPOSITORY=$work/restic RESTIC_PASSWORD=secret
+unset XDG_CACHE_HOME
+with_restic() { bash -c "$(recipe "Back up with restic")" | grep '^Files:' | xargs; }
+restic init >/dev/null && with_restic >/dev/null && unmount_host kv && mount_host kv && echo NEW >"$app/small" || exit 1
+is "$(with_restic)" "Files: 0 new, 1 changed, 2 unmodified" "a second backup with restic reads only what has changed"
+restic forget -q --keep-last 1
+is "$(restic snapshots --json | jq length) $(restic dump latest /app/small)" "1 NEW" "restic forgets the first one"
+
 start_watch() {
   bash -c "$(recipe "$local_copy" | sed 's/^quorumfs watch/exec &/')" >/dev/null 2>>"$work/watch.err" &
   watcher=$!

@@ -50,11 +50,23 @@ cat >"$work/bin/systemctl" <<'END'
 case $* in
 "restart --no-block etcd")
   set -a && . /etc/default/etcd
-  setsid -f setpriv --reuid etcd --regid etcd --clear-groups etcd &>/var/lib/etcd/log </dev/null
+  program=$(sed -n 's/^ExecStart=//p' /etc/systemd/system/etcd.service.d/*.conf | tail -1)
+  setsid -f setpriv --reuid etcd --regid etcd --clear-groups "$program" &>/var/lib/etcd/log </dev/null
   ;;
+daemon-reload) ;;
 poweroff) ip link set eth0 down ;;
 *) exit 1 ;;
 esac
+END
+# This fake curl serves a release that consists of this machine's etcd. Before 3.5, etcdctl had the commands of etcdutl.
+release=etcd-v3.6.14-linux-$(dpkg --print-architecture)
+mkdir -p "$work/release/$release" && cd "$work/release" || exit 1
+cp "$(command -v etcd)" "$(command -v etcdctl)" "$release" &&
+  cp "$(command -v etcdutl || command -v etcdctl)" "$release/etcdutl" && tar czf "$release.tar.gz" "$release" &&
+  sha256sum "$release.tar.gz" >SHA256SUMS && cd "$work/desk" || exit 1
+cat >"$work/bin/curl" <<END
+#!/bin/bash
+for word; do [[ \$word != https://* ]] || cp "$work/release/\${word##*/}" . || exit; done
 END
 chmod +x "$work"/bin/*
 mkdir -p /etc/quorumfs /var/lib/etcd

@@ -35,7 +35,7 @@ try apply session
 is "$(cat ~/kv/app/port) $(jq -r '.entries[0].value' "$work/said")" "81 990" "apply stores, and session reads"
 try delete status config top
 
-mkdir ~/kv/notes ~/kv/nginx
+mkdir ~/kv/notes
 echo milk >~/kv/notes/todo
 try "Undo an rm -r" "Undo an overwrite"
 is "$(cat ~/kv/notes/todo)" milk "the file is back after the removal and the overwrite"
@@ -59,26 +59,6 @@ stop
 try copy with gc scrub partition nodes
 quorumfs umount -q ~/lab
 quorumfs status --wait 1m ~/kv >/dev/null
-
-# Like the real nginx, this one succeeds even if it cannot read its configuration. On request, it begins an outage.
-cat >~/bin/nginx <<'END'
-#!/bin/sh
-if rm ~/begin-outage 2>/dev/null; then quorumfs nodes -q ~/kv 1 2 3 4 5 crash; fi
-cat ~/kv/nginx/* >~/loaded
-exit 0
-END
-chmod +x ~/bin/nginx
-echo first >~/kv/nginx/site
-start "Reload a service on a change"
-passes "the service is reloaded at the start" within 60 grep -qs first ~/loaded
-echo second >~/kv/nginx/site
-passes "the service is reloaded after a change" within 60 grep -q second ~/loaded
-touch ~/begin-outage
-quorumfs put -q ~/kv/nginx/site third
-passes "a reload during an outage counts as failed" within 60 grep -q '^ls: .*Host is down' "$work/watched"
-quorumfs nodes -q ~/kv 1 2 3 4 5 up
-passes "the reload is repeated after the outage" within 60 grep -q third ~/loaded
-stop
 
 try umount
 is "$((played + 1))" "$(grep -c '^\.EX' "$top/fs/doc/quorumfs.1")" "every example but that of takeover has run"

@@ -27,9 +27,9 @@ typedef struct {
 
 typedef struct {
   QfsRollback *rollback;
-  const char *top;      /* The path to roll back. */
-  GHashTable *renamed;  /* Maps the path of each directory that is renamed to its present path. */
-  GHashTable *vacated;  /* The set of those present paths. */
+  const char *top;     /* The path to roll back. */
+  GHashTable *renamed; /* Maps the path of each directory that is renamed to its present path. */
+  GHashTable *vacated; /* The set of those present paths. */
   /* The identities of the files that cannot return to their old paths, because the plan leaves those
    * paths alone. If such a file now has another name, it must stay there, or it would be lost. */
   GHashTable *stranded;

@@ -98,12 +98,14 @@ typedef struct {
   guint64 link;        /* Names with the same nonzero value were hard links to one file. */
   guint64 ino;         /* The inode number that the source must have, or 0 for any. */
   GPtrArray *children; /* The QfsRestoreNodes in a directory. */
-  GPtrArray *sidecars; /* NULL, or the QfsRestoreNodes without which this file must not appear. */
+  /* If the file is an SQLite database, the QfsRestoreNodes of its journal and log, and otherwise NULL.
+   * The database would be damaged without them, so it is restored only if they are. */
+  GPtrArray *sidecars;
 } QfsRestoreNode;
 
 typedef struct {
   GPtrArray *nodes;     /* The QfsRestoreNodes, which point into the QfsDeleted tree. */
-  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and have a loss in it. */
+  GPtrArray *lost;      /* The QfsDeleted of this removal that the trash could not keep. */
   GPtrArray *uncertain; /* The sidecars (QfsDeleted) whose right version may not be selected. */
   GPtrArray *exposed;   /* The QfsDeleted that are left out because they would be protected less. */
   GPtrArray *withheld;  /* The QfsRestoreNodes of the missing sidecars that must not return. */
