@@ -6,10 +6,13 @@
 #include "cluster/etcd/protocol/schema.h"
 #include "cluster/etcd/protocol/txn.h"
 #include "cluster/etcd/values/chunk_map.h"
+#include "storage/record/acl.h"
 
 #include <gnutls/crypto.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
 
 #define OPTION "encryption_key_file"
 #define KEY_BYTES 32
@@ -41,16 +44,26 @@ static gpointer refuse(GError **error, const char *reason) {
   return NULL;
 }
 
+/* systemd passes a credential to a service as a file of root with an ACL for the service's user. */
+static gboolean is_private(const char *path, mode_t mode) {
+  guint32 acl[64];
+  const gssize len = getxattr(path, QFS_XATTR_ACCESS_ACL, acl, sizeof acl);
+  if (len > 0 && qfs_acl_is_valid(acl, (gsize)len))
+    return qfs_acl_admits_only(acl, (gsize)len, geteuid());
+  return (mode & (S_IRGRP | S_IWGRP | S_IROTH | S_IWOTH)) == 0;
+}
+
 Cipher *cipher_new(const char *path, GError **error) {
   static const char malformed[] =
       "the file must contain one line with 32 random bytes in base64, as "
       "'head -c 32 /dev/urandom | base64' prints; a passphrase is no key";
   struct stat st;
   if (stat(path, &st) == 0 && !S_ISDIR(st.st_mode)) {
-    if ((st.st_mode & (S_IRGRP | S_IWGRP | S_IROTH | S_IWOTH)) != 0)
+    if (!is_private(path, st.st_mode))
       return refuse(error, "other users have access to the file; run 'chmod 600' on it, and "
                            "change the key if they may have read it");
-    if (st.st_size > KEY_FILE_BYTES_MAX || S_ISBLK(st.st_mode) || S_ISCHR(st.st_mode))
+    if (st.st_size == KEY_BYTES || st.st_size > KEY_FILE_BYTES_MAX || S_ISBLK(st.st_mode) ||
+        S_ISCHR(st.st_mode))
       return refuse(error, malformed);
   }
   g_autofree char *text = secret_file_read(OPTION, path, error);

@@ -43,6 +43,9 @@ void etcd_download_free(EtcdDownload *download);
 /* Loads the regions of the chunk map that cover the chunks `first` to `last`, and returns TRUE
  * when finished. If `limit` is not 0, it loads at most that many regions that contain data. */
 gboolean etcd_download_regions(EtcdDownload *download, guint64 first, guint64 last, guint limit);
+/* Fails the download if the regions that were loaded from chunk `first` on have more holes than the
+ * whole value. A region that etcd has lost would otherwise be read as zeros. */
+void etcd_download_check_holes(EtcdDownload *download, guint64 first);
 /* Returns region `number` of the chunk map, or NULL if that region was not loaded or does not
  * exist in etcd. */
 const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 number);

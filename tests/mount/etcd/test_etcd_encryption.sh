@@ -19,7 +19,9 @@ for mode in 640 604 602; do
   install -m $mode "$work/key" "$work/bad"
   key_is_refused "$work/bad" "chmod 600" "a key file with mode $mode is refused"
 done
-chmod 600 "$work/bad"
+chmod 600 "$work/bad" && setfacl -m "u:$(($(id -u) + 1)):r" "$work/bad" || exit 1
+key_is_refused "$work/bad" "chmod 600" "so is one whose ACL admits another user"
+setfacl -b "$work/bad"
 for text in '' swordfish "$(cut -c2- "$work/key")" "$(cat "$work/key" "$work/key")"; do
   printf %s "$text" >"$work/bad"
   key_is_refused "$work/bad" "32 random bytes in base64" "a key file of ${#text} characters is refused"
@@ -57,9 +59,9 @@ printf '\xef\xbb\xbf%s\r\n' "$(<"$work/key")" >"$work/bad"
 mount_host b "encryption_key_file=$work/bad" || exit 1
 passes "a key file with CRLF and a byte-order mark opens the store" diff -r --no-dereference "$work/a" "$work/b"
 unmount_host b
-printf %s "$(<"$work/key")" >"$work/bad"
+printf %s "$(<"$work/key")" >"$work/bad" && setfacl -m "u:$(id -u):r" "$work/bad" || exit 1
 mount_host b "encryption_key_file=$work/bad" && "$QUORUMFS" undelete -q "$work/b/deleted"
-is "$(cat "$work/a/deleted")" PLANTED-trash "one without a final newline opens its trash"
+is "$(cat "$work/a/deleted")" PLANTED-trash "one without a final newline, and with an ACL for this user, opens its trash"
 passes "a scrub finds the store intact" "$QUORUMFS" scrub "$work/b"
 unmount_host b
 
@@ -100,7 +102,11 @@ tamper() {
 }
 for filter in flip cut_short other_record; do tamper /inline/fs/e/1/tail $filter tail; done
 tamper /inline/fs/v/1/tail flip tail
-tamper "$(key_in data/r/)" flip large
+region=$(key_in data/r/)
+tamper "$region" flip large
+etcd_ctl del "$region" >/dev/null && s3_options='' mount_host b "prefix=/inline,ro,$keyed" || exit 1
+fails_with 1 "Input/output error" "a chunk map that was moved away gives EIO, not zeros" cat "$work/b/large"
+unmount_host b
 s3_options='' mount_host b "prefix=/inline,$keyed" && head -c 100k /dev/urandom >"$work/random" &&
   "$QUORUMFS" put -q "$work/b/large" - <"$work/random" && "$QUORUMFS" gc -q --history "$work/b" && unmount_host b ||
   exit 1
