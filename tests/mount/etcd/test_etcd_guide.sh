@@ -101,6 +101,7 @@ mkdir backup && ctl snapshot save "$PWD/backup/etcd.db" &>/dev/null || exit 1
 
 sleep 6 # etcd changes its members only after they have been connected for five seconds.
 stop_etcd 10.0.0.3 && ssh 10.0.0.3 rm -r /var/lib/etcd/quorumfs || exit 1
+within 120 ctl put elected yes || exit 1 # The lost member may have been the leader.
 play_section $guide "A member has lost its disk"
 passes "the new member joins the cluster" within 120 all_are_up
 is "$(ssh 10.0.0.3 'echo red > /mnt/kv/colour' && ssh 10.0.0.2 cat /mnt/kv/colour)" red "the mounts still work"
