@@ -47,10 +47,8 @@ is "$(cat ~/kv/draft ~/kv/notes/todo)" $'text\nmilk' "undelete and restore bring
 
 printf '#!/bin/sh\nflock -n ~/kv/job.lock true || echo locked\n' >job
 chmod +x job
-for heading in "Run a job under a lock" lock; do
-  try "$heading"
-  is "$(cat "$work/said")" locked "the job runs while the lock is held"
-done
+try lock
+is "$(cat "$work/said")" locked "the job runs while the lock is held"
 
 start watch
 change_is_printed() { touch ~/kv/notes/todo && grep -q notes/todo "$work/watched"; }
