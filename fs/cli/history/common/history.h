@@ -18,9 +18,8 @@
 #define CLI_OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 #define CLI_HELP_WHEN                                                                              \
   "WHEN is the name of a snapshot, an age such as 2h, or a time such as 10:30 or\n"                \
-  "2026-12-18T10:00:00Z. An age or time selects the last snapshot taken by then;\n"                \
-  "restore and get ask if the path may have changed after that snapshot.\n"                        \
-  "Over etcd, WHEN is an age, a time, or a revision such as r1234.\n"
+  "2026-12-18T10:00:00Z, which selects the last snapshot by then; restore and get\n"               \
+  "ask if it may miss a change. Over etcd: an age, a time or a revision like r1234.\n"
 #define CLI_HELP_VERSION                                                                           \
   "WHEN may also be a name from 'quorumfs log PATH', or 'previous' for the content\n"              \
   "before the last change.\n"
