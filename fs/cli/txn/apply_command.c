@@ -174,7 +174,8 @@ static int run(CliWriter *writer, CliPath *top, const CliSource *source,
     return status;
   if (division == NULL && writer->halvings > 0)
     division = "etcd or the trash cannot take them at once";
-  status = print_result(difference, division, source->expiring + difference->expiring);
+  status = print_result(difference, division,
+                        g_hash_table_size(source->expiring) + difference->expiring);
   return status == CLI_OK || !writer->has_changed ? status : CLI_UNKNOWN;
 }
 

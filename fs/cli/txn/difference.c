@@ -76,6 +76,19 @@ static CliEntry *add_removal(const Scan *scan, const QfsScanFrame *frame, const 
   return entry;
 }
 
+static gboolean stat_key(const Scan *scan, const char *key, struct stat *out) {
+  return fstatat(scan->top->file, key, out, AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+/* The paths do not show this if the source is a bind mount. */
+static gboolean is_source(const Scan *scan) {
+  const struct statx *source = &scan->source->top->st, *top = &scan->top->st;
+  struct stat st;
+  return source->stx_dev_major == top->stx_dev_major &&
+         source->stx_dev_minor == top->stx_dev_minor && stat_key(scan, scan->key->str, &st) &&
+         st.st_ino == source->stx_ino;
+}
+
 static int take_file(Scan *scan, const QfsScanFrame *frame, const char *data) {
   const CliSourceFile *file = g_hash_table_lookup(scan->source->by_key, scan->key->str);
   if (frame->deadline_ms != 0) {
@@ -86,6 +99,8 @@ static int take_file(Scan *scan, const QfsScanFrame *frame, const char *data) {
   }
   if (scan->levels->len == 0 && !S_ISDIR(frame->mode))
     return ENOTDIR;
+  if (S_ISDIR(frame->mode) && is_source(scan))
+    return refuse(scan, CLI_CODE_USAGE, "is the source, so one directory lies inside the other");
   Level level = scan->levels->len > 0 ? g_array_index(scan->levels, Level, scan->levels->len - 1)
                                       : (Level){.source = scan->source->files->pdata[0]};
   level.key_len = scan->key->len;
@@ -120,7 +135,8 @@ static int take_name(Scan *scan, const QfsScanFrame *frame, const char *name) {
   while (scan->levels->len > 0 &&
          g_array_index(scan->levels, Level, scan->levels->len - 1).key_len > parent_len)
     g_array_set_size(scan->levels, scan->levels->len - 1);
-  if (*key != '\0' && cli_source_excludes(scan->source, cli_name_of(key))) {
+  if ((*key != '\0' && cli_source_excludes(scan->source, cli_name_of(key))) ||
+      g_hash_table_contains(scan->source->expiring, key)) {
     g_free(scan->skipped);
     scan->skipped = g_strconcat(key, "/", NULL);
     return keep(scan);
@@ -194,6 +210,13 @@ static CliEntry *add_put(GPtrArray *entries, const CliSourceFile *file, guint mo
   return entry;
 }
 
+/* With an ACL, chmod sets the mask, which frames do not show. */
+static gboolean has_mask_of(const Scan *scan, const CliSourceFile *file, guint listed_mode) {
+  struct stat st;
+  return ((permissions(file->mode) ^ listed_mode) & ~(guint)S_IRWXG) == 0 &&
+         stat_key(scan, file->key, &st) && permissions(st.st_mode) == permissions(file->mode);
+}
+
 /* Adds the entry for a file of the source, unless the store has it already. */
 static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   CliDifference *difference = scan->difference;
@@ -207,7 +230,8 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
               scan->source->path, file->key);
     return FALSE;
   }
-  if (exists && !stored->differs && (!sets_mode || mode == old_mode))
+  if (exists && !stored->differs &&
+      (!sets_mode || mode == old_mode || has_mask_of(scan, file, old_mode)))
     return TRUE;
   CliEntry *entry =
       add_put(difference->entries, file, mode, sets_mode ? CLI_MODE_LISTED : CLI_MODE_INITIAL);

@@ -143,6 +143,8 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
     return FALSE;
   if (use == CLI_TIMESTAMPS_IGNORE || action->has_timestamp)
     return TRUE;
+  if (use == CLI_TIMESTAMPS_CHECK_IF_GIVEN && cli_member(line, "version") != NULL)
+    return REFUSE(reader, "\"version\" is not a condition; pass on the key's \"timestamp\" too");
   if (action->verb == CLI_VERB_DELETE || use == CLI_TIMESTAMPS_CHECK_IF_GIVEN)
     return check_not_null(reader, line, "timestamp");
   return REFUSE(

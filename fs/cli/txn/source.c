@@ -2,6 +2,7 @@
 #include "fs/cli/txn/source.h"
 
 #include "fs/cli/history/common/history.h"
+#include "fs/cli/txn/import_tree.h"
 #include "fs/util/time_xattrs.h"
 #include "storage/record/hash.h"
 
@@ -44,9 +45,10 @@ static void file_free(gpointer data) {
 
 static CliSourceFile *add_file(CliSource *source, CliSourceFile *parent, const char *key,
                                const struct stat *st) {
+  g_autofree char *path = g_build_filename(source->path, key, NULL);
+  const mode_t mode = S_ISLNK(st->st_mode) ? st->st_mode : cli_listed_mode(path, st->st_mode);
   CliSourceFile *file = g_new(CliSourceFile, 1);
-  *file =
-      (CliSourceFile){g_strdup(key), st->st_mode, .parent = parent, .index = source->files->len};
+  *file = (CliSourceFile){g_strdup(key), mode, .parent = parent, .index = source->files->len};
   g_ptr_array_add(source->files, file);
   g_hash_table_insert(source->by_key, file->key, file);
   for (; !S_ISDIR(st->st_mode) && parent != NULL && !parent->has_keys; parent = parent->parent)
@@ -66,7 +68,7 @@ static gboolean list_name(CliSource *source, CliSourceFile *parent, int dir, con
   }
   g_autofree char *path = g_build_filename(source->path, key, NULL);
   if (S_ISREG(st.st_mode) && lgetxattr(path, QFS_XATTR_EXPIRES, NULL, 0) >= 0) {
-    source->expiring++;
+    g_hash_table_add(source->expiring, g_steal_pointer(&key));
     return TRUE;
   }
   if (S_ISREG(st.st_mode) && errno != ENODATA && errno != EOPNOTSUPP)
@@ -105,7 +107,7 @@ CliSource *cli_source_list(const char *path, char **excluded, const CliPath *des
                         cli_resolve(path, CLI_PATH_FOLLOW | CLI_PATH_CHANGES),
                         g_ptr_array_new_with_free_func(file_free),
                         g_hash_table_new(qfs_str_hash, g_str_equal),
-                        0};
+                        g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL)};
   const CliPath *top = source->top;
   struct stat st;
   if (top == NULL)
@@ -131,6 +133,7 @@ CliSource *cli_source_list(const char *path, char **excluded, const CliPath *des
 void cli_source_free(CliSource *source) {
   cli_path_free(source->top);
   g_hash_table_unref(source->by_key);
+  g_hash_table_unref(source->expiring);
   g_ptr_array_unref(source->files);
   g_free(source);
 }

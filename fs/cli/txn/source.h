@@ -8,8 +8,8 @@
 
 typedef struct CliSourceFile CliSourceFile;
 struct CliSourceFile {
-  char *key; /* Relative to the source, for which it is empty. */
-  mode_t mode;
+  char *key;    /* Relative to the source, for which it is empty. */
+  mode_t mode;  /* See cli_listed_mode. */
   char *target; /* Of a symbolic link, and otherwise NULL. */
   CliSourceFile *parent;
   gboolean has_keys; /* A directory has a file or link at some depth. */
@@ -22,7 +22,7 @@ typedef struct {
   CliPath *top;
   GPtrArray *files; /* A directory precedes its entries. The first is the source itself. */
   GHashTable *by_key;
-  guint expiring; /* The files that were left out, because they would lose their deadlines. */
+  GHashTable *expiring; /* The keys that were left out, because they would lose their deadlines. */
 } CliSource;
 
 /* Lists the directory `path`, which must neither contain `destination` nor lie in it. Borrows `path` and

@@ -41,6 +41,14 @@ is "$(cd "$app" && stat -c %a db db/port same | xargs) $(apply --perms)" "750 64
 if [ -n "$allow_other" ]; then
   setfacl -d -m o::- "$app/db" && echo x >src/db/private && apply -q
   is "$(stat -c %a "$app/db/private")" 640 "a default ACL limits a new key"
+  mkdir -p "$mnt/acl/from/d" && touch "$mnt/acl/from/k" && chmod -R go= "$mnt/acl/from" &&
+    setfacl -R -m u:1234:rwX "$mnt/acl/from" && cp -a "$mnt/acl/"{from,same}
+  acl() { "$QUORUMFS" apply --perms --from "$mnt/acl/$1" "$mnt/acl/$2"; }
+  is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/"{,d,k} | xargs)" "700 700 600" \
+    "the mask of the source's ACL does not become the group's rights"
+  is "$(acl from same)" "no changes" "equal ACLs are no change"
+  chmod -R g+rX "$mnt/acl/to" && acl to same >/dev/null
+  is "$(acl to same)" "no changes" "--perms sets the mask of a stored ACL only once"
 fi
 
 # ---- What is left alone ----
@@ -54,6 +62,8 @@ rm -r src/live && touch src/gone
 refused 1 "in place of its directory" "nor is a directory with an excluded name"
 rm -r src/gone "$app/gone"
 is "$("$QUORUMFS" apply -q --from "$app" "$mnt/copy" && ls "$mnt/copy/live")" "" "an expiring source is skipped"
+echo permanent >"$mnt/copy/live/k" && "$QUORUMFS" apply -q --force --from "$app" "$mnt/copy"
+is "$(cat "$mnt/copy/live/k")" permanent "and the key of that name stays"
 rm -r "$app/live" "$mnt/copy"
 
 # ---- Doubtful sources ----
@@ -77,6 +87,9 @@ fails_with 2 "inside the other" "nor the target in the source" "$QUORUMFS" apply
 fails_with 1 "under a lock" "the command keeps its own lock file" \
   flock "$app/lock" "$QUORUMFS" apply --from src "$app"
 if needs_root "other users"; then
+  mkdir bound
+  fails_with 2 "inside the other" "a bind mount does not hide that the source lies in the target" \
+    unshare -m sh -c 'mount --bind "$1/db" bound && "$2" apply --from bound "$1"' - "$app" "$QUORUMFS"
   chmod 755 "$work" && cp "$QUORUMFS" quorumfs && install -d -o 1234 "$mnt/theirs" theirs
   other() { setpriv --reuid 1234 --regid 1234 --clear-groups ./quorumfs apply -q --from theirs "$mnt/theirs"; }
   echo 1 >theirs/k && chmod 444 theirs/k && other && echo 2 >theirs/k && other

@@ -29,7 +29,10 @@ is "$(ask "$create" '[.id, .status, .outcome, .entries[].key]')" '["x",0,"applie
 is "$(ask "$create" '[.status, (.errors[] | .code, .key)]')" '[3,"conflict","a"]' "a timestamp is a condition"
 has "$(ask '{"get":"a"}')" '"value":"\u00e9\u2028\ud83d\ude00"' "replies are ASCII"
 tree=$(ask '{"get":["."],"recursive":true}' .entries)
-is "$tree" "$("$QUORUMFS" get --json --recursive "$mnt/app" | jq -sc .)" "a tree has the objects of get"
+# A directory gets a new timestamp when its times are stored, which may be after the change.
+stable='map(if .type == "directory" then .timestamp |= type else . end)'
+is "$(jq -c "$stable" <<<"$tree")" "$("$QUORUMFS" get --json --recursive "$mnt/app" | jq -sc "$stable")" \
+  "a tree has the objects of get"
 is "$(ask '{"get":["d"],"recursive":true}' '[.entries[].key]')" '["d","d/b"]' "its keys are relative to DIR"
 is "$(ask "{\"txn\":$tree}" .status) $(ask "{\"txn\":$tree}" .status)" "0 3" "entries can be sent back, but only once"
 is "$(ask '{"get":["a","d"]}' "$codes")" '[2,"not-a-key",null]' "after an error there are no entries"
@@ -59,6 +62,7 @@ done <<END
 2,"usage"|{"txn":[]}
 2,"usage"|{"txn":["a"]}
 2,"usage"|{"txn":[{"key":"a","value":"x","timestamp":null}]}
+2,"usage"|{"txn":[{"key":"a","value":"x","version":"1-2"}]}
 2,"usage"|{"txn":[{"key":"a","value":"x","timestamp":7547294281807953920}]}
 2,"not-a-key"|{"txn":[{"key":"a","value":"x"},{"key":"a","delete":true}]}
 1,"too-large"|$(jq -nc '{txn: [range(65) | {key: "k\(.)", value: ""}]}')
