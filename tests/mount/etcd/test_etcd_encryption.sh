@@ -61,7 +61,8 @@ passes "a key file with CRLF and a byte-order mark opens the store" diff -r --no
 unmount_host b
 printf %s "$(<"$work/key")" >"$work/bad" && setfacl -m "u:$(id -u):r" "$work/bad" || exit 1
 mount_host b "encryption_key_file=$work/bad" && "$QUORUMFS" undelete -q "$work/b/deleted"
-is "$(cat "$work/a/deleted")" PLANTED-trash "one without a final newline, and with an ACL for this user, opens its trash"
+is "$(cat "$work/a/deleted")" PLANTED-trash \
+  "one without a final newline, and with an ACL for this user, opens its trash"
 passes "a scrub finds the store intact" "$QUORUMFS" scrub "$work/b"
 unmount_host b
 
