@@ -221,7 +221,8 @@ static gboolean has_mask_of(const Scan *scan, const CliSourceFile *file, guint l
 static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   CliDifference *difference = scan->difference;
   const Stored *stored = &scan->stored[file->index];
-  const guint mode = permissions(file->mode), old_mode = permissions(stored->mode);
+  const guint old_mode = permissions(stored->mode),
+              mode = stored->mode == file->listed_mode ? old_mode : permissions(file->mode);
   const gboolean exists = ((file->mode ^ stored->mode) & S_IFMT) == 0,
                  sets_mode = difference->copies_modes && !S_ISLNK(file->mode);
   if (stored->is_emptied && !difference->may_empty) {

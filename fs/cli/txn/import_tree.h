@@ -15,9 +15,9 @@ CliPath *cli_find_top(const char *path);
 /* Makes the checks of cli_find_top on a `top` that has its store. Returns FALSE after printing an error. */
 gboolean cli_check_top(const CliPath *top, const char *path);
 
-/* Returns the mode with which `get` would list the file at `path`, whose real mode is `mode`. It has the rights
- * of the owning group in place of an ACL's mask, or none if the ACL cannot be read. */
-mode_t cli_listed_mode(const char *path, mode_t mode);
+/* Returns what `derive` (see acl.h) makes of the ACL of the file at `path`, whose real mode is `mode`. If the ACL
+ * cannot be read, only the owner keeps any rights. */
+mode_t cli_acl_mode(const char *path, mode_t mode, mode_t (*derive)(GBytes *, mode_t));
 
 /* Plans the directories that `entries` name or need below `top`. Both must outlive the result. If `top` is
  * created, it gets `top_mode`, unless that is negative. With `keeps_modes`, existing directories must have

@@ -4,6 +4,7 @@
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/txn/import_tree.h"
 #include "fs/util/time_xattrs.h"
+#include "storage/record/acl.h"
 #include "storage/record/hash.h"
 
 #include <errno.h>
@@ -46,9 +47,13 @@ static void file_free(gpointer data) {
 static CliSourceFile *add_file(CliSource *source, CliSourceFile *parent, const char *key,
                                const struct stat *st) {
   g_autofree char *path = g_build_filename(source->path, key, NULL);
-  const mode_t mode = S_ISLNK(st->st_mode) ? st->st_mode : cli_listed_mode(path, st->st_mode);
+  const mode_t mode =
+      S_ISLNK(st->st_mode) ? st->st_mode : cli_acl_mode(path, st->st_mode, qfs_acl_mode_within);
+  const mode_t listed =
+      mode == st->st_mode ? mode : cli_acl_mode(path, st->st_mode, qfs_acl_mode_without);
   CliSourceFile *file = g_new(CliSourceFile, 1);
-  *file = (CliSourceFile){g_strdup(key), mode, .parent = parent, .index = source->files->len};
+  *file =
+      (CliSourceFile){g_strdup(key), mode, listed, .parent = parent, .index = source->files->len};
   g_ptr_array_add(source->files, file);
   g_hash_table_insert(source->by_key, file->key, file);
   for (; !S_ISDIR(st->st_mode) && parent != NULL && !parent->has_keys; parent = parent->parent)

@@ -46,6 +46,9 @@ if [ -n "$allow_other" ]; then
   acl() { "$QUORUMFS" apply --perms --from "$mnt/acl/$1" "$mnt/acl/$2"; }
   is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/"{,d,k} | xargs)" "700 700 600" \
     "the mask of the source's ACL does not become the group's rights"
+  touch "$mnt/acl/"{from,same}/denied && setfacl -m u:1234:- "$mnt/acl/"{from,same}/denied
+  is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/denied") $(acl from to)" "600 no changes" \
+    "a user whom the source's ACL excludes gains nothing"
   is "$(acl from same)" "no changes" "equal ACLs are no change"
   chmod -R g+rX "$mnt/acl/to" && acl to same >/dev/null
   is "$(acl to same)" "no changes" "--perms sets the mask of a stored ACL only once"
