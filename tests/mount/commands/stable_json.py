@@ -158,7 +158,8 @@ def whole_store():
     check("gc .", "purged_tombstones reclaimed_chunks")
     check("gc --history --dry-run .", "named_snapshots automatic_snapshots disk_bytes")
     check(f"mount -o store={WORK}/second,timeout=1m {WORK}/target", "mountpoint message")
-    check(f"copy {MOUNT} {WORK}/target", "copied deletions unchanged superseded failed bytes")
+    decrypt = "--decrypt " if os.environ.get("ENCRYPTED") else ""
+    check(f"copy {decrypt}{MOUNT} {WORK}/target", "copied deletions unchanged superseded failed bytes")
     check(f"umount {WORK}/target", "mountpoint mount_command")
 
 
