@@ -35,6 +35,8 @@ restic init >/dev/null && with_restic >/dev/null && unmount_host kv && mount_hos
 is "$(with_restic)" "Files: 0 new, 1 changed, 2 unmodified" "a second backup with restic reads only what has changed"
 restic forget -q --keep-last 1
 is "$(restic snapshots --json | jq length) $(restic dump latest /app/small)" "1 NEW" "restic forgets the first one"
+touch -r "$app/small" "$work/time" && echo OLD >"$app/small" && touch -r "$work/time" "$app/small"
+is "$(with_restic >/dev/null && restic dump latest /app/small)" OLD "it notices a change that keeps the size and mtime"
 
 start_watch() {
   bash -c "$(recipe "$local_copy" | sed 's/^quorumfs watch/exec &/')" >/dev/null 2>>"$work/watch.err" &

@@ -38,7 +38,8 @@ for file in small large sparse; do
 done
 
 mkdir ~/kv-moved
-bash -c "quorumfs() { [ \$1 != copy ]; }; $(recipe "Remove a secret permanently" | sed -n '/^quorumfs gc/,$p')"
+bash -c "quorumfs() { jq -n '{store: (env.HOME + \"/kv-moved\")}' && [ \$1 != copy ]; }
+  $(recipe "Remove a secret permanently" | sed -n '/^store=/,$p')" >/dev/null
 is "$? $(ls -d ~/kv-moved)" "1 $HOME/kv-moved" "the removal of a secret keeps the old store if the copy fails"
 
 unmount_store

@@ -59,9 +59,10 @@ is "$(cat kv/app/port) $(cat kv/web/site/index) $(cat kv/web/site/about)" "80 ho
 mount_host a compact=5m && ln -sfn "$work/a" kv || exit 1
 "$QUORUMFS" txn -q kv/app put db/port 80 put key secret mode key 600 && good=$(ls -lR kv/app/ | cut -c-10)
 pin=$(recipe "Return to a known-good state")
-passes "a state of a store in etcd is pinned" env HOME="$work" bash -ec "$(head -n -1 <<<"$pin")"
+passes "a state of a store in etcd is pinned" env HOME="$work" bash -ec "$(head -n 2 <<<"$pin")"
 "$QUORUMFS" txn -q kv/app put db/port 0 put extra x delete key && "$QUORUMFS" gc -q --history "$work/a"
-passes "it returns after all history is gone" env HOME="$work" bash -ec "$(tail -n 1 <<<"$pin")"
+"$QUORUMFS" umount -q "$work/mirror"
+passes "it returns after all history is gone" env HOME="$work" bash -ec "$(tail -n 2 <<<"$pin")"
 is "$(cat kv/app/db/port kv/app/key) $(ls -lR kv/app/ | cut -c-10)" "80secret $good" "with its values and modes"
 "$QUORUMFS" umount -q "$work/mirror"
 finish
