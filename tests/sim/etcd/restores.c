@@ -95,8 +95,8 @@ static void refuse_numbers(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer u
 }
 
 /* A host that has missed commits waits for the acknowledgements of all hosts with read permits. It
- * asks for them without a commit, so a host whose watch has silently died must notice that by other
- * means than the head. */
+ * makes no commit that would reveal a silently dead watch, so such a host must acknowledge without
+ * being asked. */
 static void test_return_after_compaction_is_acknowledged(void) {
   g_autoptr(Site) site = site_new();
   Host *sleeper = site_mount(site, &site->live, MOUNT_LONG_LEASE);
