@@ -618,7 +618,7 @@ static const struct Regression {
   Chain chain;
 } regressions[] = {
     {"stray-row-repairs-its-replicas", {.seeds = {522}}},
-    {"shrink-waits-for-the-last-intact-copy", {.seeds = {224541}}},
+    {"shrink-waits-for-the-last-intact-copy", {.seeds = {224541, [1] = 127}}},
     {"repair-waits-for-a-previous-replica", {.seeds = {28204, [3] = 2}}},
     {"missing-replica-may-be-corrupt", {.seeds = {28204, [3] = 24}}},
     {"chunk-is-taken-from-an-older-copy", {.seeds = {128866}}},
