@@ -87,7 +87,7 @@ static gboolean client_put(gpointer connection, const char *key, const char *val
   return client->is_applied;
 }
 
-static void got(const GrpcResult *result, gpointer user_data) {
+static void get_replied(const GrpcResult *result, gpointer user_data) {
   Client *client = user_data;
   RPC_AUTO Pb__RangeResponse *response = rpc_unpack(&pb__range_response__descriptor, result);
   client->is_answered = TRUE;
@@ -102,8 +102,10 @@ static gssize client_get(gpointer connection, const char *key, char *buffer, gsi
   Pb__RangeRequest range = PB__RANGE_REQUEST__INIT;
   range.key = (ProtobufCBinaryData){strlen(key), (guint8 *)key};
   g_autoptr(GBytes) message = rpc_pack(&range.base);
-  const GrpcRequest request = {
-      .method = ETCD_METHOD("KV/Range"), .message = message, .func = got, .user_data = client};
+  const GrpcRequest request = {.method = ETCD_METHOD("KV/Range"),
+                               .message = message,
+                               .func = get_replied,
+                               .user_data = client};
   call(client, &request);
   return client->found;
 }

@@ -123,20 +123,20 @@ guint64 cipher_conceal(const Cipher *cipher, guint64 digest) {
 
 static void encrypt_message(const Cipher *cipher, const char *name, const guint8 *data, gsize size,
                             guint8 *out) {
-  size_t room = size + TAG_BYTES;
+  size_t capacity = size + TAG_BYTES;
   require(gnutls_rnd(GNUTLS_RND_NONCE, out, NONCE_BYTES));
   require(gnutls_aead_cipher_encrypt(cipher->siv, out, NONCE_BYTES, name, strlen(name), TAG_BYTES,
-                                     data, size, out + NONCE_BYTES, &room));
+                                     data, size, out + NONCE_BYTES, &capacity));
 }
 
 /* `size` must exceed ETCD_CIPHER_BYTES. Returns FALSE if the message fails authentication, and `out`
  * then holds garbage. */
 static gboolean decrypt_message(const Cipher *cipher, const char *name, const guint8 *message,
                                 gsize size, guint8 *out) {
-  size_t room = size - ETCD_CIPHER_BYTES;
+  size_t capacity = size - ETCD_CIPHER_BYTES;
   return gnutls_aead_cipher_decrypt(cipher->siv, message, NONCE_BYTES, name, strlen(name),
                                     TAG_BYTES, message + NONCE_BYTES, size - NONCE_BYTES, out,
-                                    &room) == 0;
+                                    &capacity) == 0;
 }
 
 /* ---- Values in etcd ---- */

@@ -18,7 +18,7 @@
 #define LINE_MIB_MAX 8
 /* An open store blocks an unmount, so it is closed after this much silence. */
 #define IDLE_MS 20
-/* It also misses new mounts inside it, so it is opened anew this often. */
+/* It also misses new mounts inside it, so it is opened again this often. */
 #define OPEN_US G_USEC_PER_SEC
 
 static const CliUsage usage = {
@@ -177,7 +177,7 @@ static int serve(Session *session) {
     cli_run.reply = NULL;
     if (!has_line)
       return cli_json_stream_end(session->input);
-    if (status != CLI_OK && status != CLI_CONFLICT) /* The store may have been mounted anew. */
+    if (status != CLI_OK && status != CLI_CONFLICT) /* The store may have been mounted again. */
       close_store(session);
     if (!send_reply(request, status, members,
                     status == CLI_OK && cli_member(request, "get") != NULL ? lines : NULL)) {
