@@ -7,6 +7,8 @@
 
 #include "fs/cli/get/get_many.h"
 #include "fs/cli/history/common/history.h"
+#include "fs/cli/txn/import_tree.h"
+#include "storage/record/acl.h"
 
 #include <errno.h>
 #include <string.h>
@@ -210,19 +212,30 @@ static CliEntry *add_put(GPtrArray *entries, const CliSourceFile *file, guint mo
   return entry;
 }
 
-/* With an ACL, chmod sets the mask, which frames do not show. */
-static gboolean has_mask_of(const Scan *scan, const CliSourceFile *file, guint listed_mode) {
+/* Adapts *mode to the ACL of the stored file, whose mask the group's bits would become. The result is
+ * `listed_mode`, with which the file was scanned, if the file is to stay as it is. */
+static gboolean fit_to_acl(const Scan *scan, const CliSourceFile *file, guint listed_mode,
+                           guint *mode) {
+  g_autofree char *path = g_build_filename(scan->top->absolute, file->key, NULL);
+  g_autoptr(GBytes) acl = cli_read_acl(path);
   struct stat st;
-  return ((permissions(file->mode) ^ listed_mode) & ~(guint)S_IRWXG) == 0 &&
-         stat_key(scan, file->key, &st) && permissions(st.st_mode) == permissions(file->mode);
+  if (acl == NULL || !stat_key(scan, file->key, &st)) {
+    cli_rpc_failed(path, errno, "it cannot be compared, so nothing was changed");
+    return FALSE;
+  }
+  *mode &= ~(qfs_acl_masked_rights(acl, st.st_mode) << 3);
+  if (*mode == permissions(st.st_mode) ||
+      (g_bytes_get_size(acl) > 0 && g_bytes_equal(acl, file->acl)))
+    *mode = (listed_mode & 0777) | (*mode & S_ISVTX);
+  return TRUE;
 }
 
 /* Adds the entry for a file of the source, unless the store has it already. */
 static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   CliDifference *difference = scan->difference;
   const Stored *stored = &scan->stored[file->index];
-  const guint old_mode = permissions(stored->mode),
-              mode = stored->mode == file->listed_mode ? old_mode : permissions(file->mode);
+  const guint old_mode = permissions(stored->mode);
+  guint mode = permissions(file->mode);
   const gboolean exists = ((file->mode ^ stored->mode) & S_IFMT) == 0,
                  sets_mode = difference->copies_modes && !S_ISLNK(file->mode);
   if (stored->is_emptied && !difference->may_empty) {
@@ -231,8 +244,9 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
               scan->source->path, file->key);
     return FALSE;
   }
-  if (exists && !stored->differs &&
-      (!sets_mode || mode == old_mode || has_mask_of(scan, file, old_mode)))
+  if (exists && sets_mode && mode != old_mode && !fit_to_acl(scan, file, old_mode, &mode))
+    return FALSE;
+  if (exists && !stored->differs && (!sets_mode || mode == old_mode))
     return TRUE;
   CliEntry *entry =
       add_put(difference->entries, file, mode, sets_mode ? CLI_MODE_LISTED : CLI_MODE_INITIAL);

@@ -15,9 +15,9 @@ CliPath *cli_find_top(const char *path);
 /* Makes the checks of cli_find_top on a `top` that has its store. Returns FALSE after printing an error. */
 gboolean cli_check_top(const CliPath *top, const char *path);
 
-/* Returns what `derive` (see acl.h) makes of the ACL of the file at `path`, whose real mode is `mode`. If the ACL
- * cannot be read, only the owner keeps any rights. */
-mode_t cli_acl_mode(const char *path, mode_t mode, mode_t (*derive)(GBytes *, mode_t));
+/* Returns extended attributes that consist of the access ACL of the file at `path`, and are empty if it has
+ * none. On failure, prints nothing, returns NULL and sets errno. */
+GBytes *cli_read_acl(const char *path);
 
 /* Plans the directories that `entries` name or need below `top`. Both must outlive the result. If `top` is
  * created, it gets `top_mode`, unless that is negative. With `keeps_modes`, existing directories must have

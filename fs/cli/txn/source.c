@@ -40,6 +40,7 @@ gboolean cli_source_excludes(const CliSource *source, const char *name) {
 static void file_free(gpointer data) {
   CliSourceFile *file = data;
   g_free(file->key);
+  g_bytes_unref(file->acl);
   g_free(file->target);
   g_free(file);
 }
@@ -47,13 +48,14 @@ static void file_free(gpointer data) {
 static CliSourceFile *add_file(CliSource *source, CliSourceFile *parent, const char *key,
                                const struct stat *st) {
   g_autofree char *path = g_build_filename(source->path, key, NULL);
-  const mode_t mode =
-      S_ISLNK(st->st_mode) ? st->st_mode : cli_acl_mode(path, st->st_mode, qfs_acl_mode_within);
-  const mode_t listed =
-      mode == st->st_mode ? mode : cli_acl_mode(path, st->st_mode, qfs_acl_mode_without);
+  GBytes *acl = S_ISLNK(st->st_mode) ? qfs_bytes_none() : cli_read_acl(path);
+  if (acl == NULL) {
+    fail(source, key, errno, NULL);
+    return NULL;
+  }
   CliSourceFile *file = g_new(CliSourceFile, 1);
-  *file =
-      (CliSourceFile){g_strdup(key), mode, listed, .parent = parent, .index = source->files->len};
+  *file = (CliSourceFile){g_strdup(key), qfs_acl_mode_within(acl, st->st_mode), acl,
+                          .parent = parent, .index = source->files->len};
   g_ptr_array_add(source->files, file);
   g_hash_table_insert(source->by_key, file->key, file);
   for (; !S_ISDIR(st->st_mode) && parent != NULL && !parent->has_keys; parent = parent->parent)
@@ -81,8 +83,10 @@ static gboolean list_name(CliSource *source, CliSourceFile *parent, int dir, con
   const gssize len = S_ISLNK(st.st_mode) ? readlinkat(dir, name, piece, sizeof piece) : 0;
   if (len < 0)
     return fail(source, key, errno, NULL);
-  add_file(source, parent, key, &st)->target = len > 0 ? g_strndup(piece, (gsize)len) : NULL;
-  return TRUE;
+  CliSourceFile *file = add_file(source, parent, key, &st);
+  if (file != NULL && len > 0)
+    file->target = g_strndup(piece, (gsize)len);
+  return file != NULL;
 }
 
 static gboolean list_directory(CliSource *source, CliSourceFile *directory) {
@@ -126,7 +130,8 @@ CliSource *cli_source_list(const char *path, char **excluded, const CliPath *des
              destination->absolute);
     return NULL;
   }
-  add_file(source, NULL, "", &st);
+  if (add_file(source, NULL, "", &st) == NULL)
+    return NULL;
   for (guint i = 0; i < source->files->len; i++) {
     CliSourceFile *file = source->files->pdata[i];
     if (S_ISDIR(file->mode) && !list_directory(source, file))

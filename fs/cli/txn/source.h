@@ -8,10 +8,10 @@
 
 typedef struct CliSourceFile CliSourceFile;
 struct CliSourceFile {
-  char *key;          /* Relative to the source, for which it is empty. */
-  mode_t mode;        /* It grants nobody more than the file's ACL does. */
-  mode_t listed_mode; /* What a SCAN would show for a copy that has the same ACL. */
-  char *target;       /* Of a symbolic link, and otherwise NULL. */
+  char *key;    /* Relative to the source, for which it is empty. */
+  mode_t mode;  /* It grants nobody more than the file's ACL does. */
+  GBytes *acl;  /* See cli_read_acl. */
+  char *target; /* Of a symbolic link, and otherwise NULL. */
   CliSourceFile *parent;
   gboolean has_keys; /* A directory has a file or link at some depth. */
   guint index;       /* In CliSource.files. */

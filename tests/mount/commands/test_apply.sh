@@ -50,6 +50,12 @@ if [ -n "$allow_other" ]; then
   is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/denied") $(acl from to)" "600 no changes" \
     "a user whom the source's ACL excludes gains nothing"
   is "$(acl from same)" "no changes" "equal ACLs are no change"
+  chmod 644 "$mnt/acl/to/denied"
+  is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/denied")" 600 "--perms also closes an existing key to that user"
+  mkdir "$mnt/acl/"{shared,closed} && install -m 660 /dev/null "$mnt/acl/shared/k" && touch "$mnt/acl/closed/k" &&
+    setfacl -m u:1234:rw "$mnt/acl/closed/k" && chmod 600 "$mnt/acl/closed/k"
+  is "$(acl shared closed) $(stat -c %a "$mnt/acl/closed/k")" "no changes 600" \
+    "it revives no right that the mask of a stored ACL has taken away"
   chmod -R g+rX "$mnt/acl/to" && acl to same >/dev/null
   is "$(acl to same)" "no changes" "--perms sets the mask of a stored ACL only once"
 fi
