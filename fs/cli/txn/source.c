@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -58,6 +59,8 @@ static CliSourceFile *add_file(CliSource *source, CliSourceFile *parent, const c
                           .parent = parent, .index = source->files->len};
   g_ptr_array_add(source->files, file);
   g_hash_table_insert(source->by_key, file->key, file);
+  if (S_ISDIR(st->st_mode) && st->st_dev == source->store_device)
+    g_hash_table_add(source->in_store, GSIZE_TO_POINTER(st->st_ino));
   for (; !S_ISDIR(st->st_mode) && parent != NULL && !parent->has_keys; parent = parent->parent)
     parent->has_keys = TRUE;
   return file;
@@ -114,6 +117,8 @@ CliSource *cli_source_list(const char *path, char **excluded, const CliPath *des
   *source = (CliSource){path,
                         excluded,
                         cli_resolve(path, CLI_PATH_FOLLOW | CLI_PATH_CHANGES),
+                        makedev(destination->st.stx_dev_major, destination->st.stx_dev_minor),
+                        g_hash_table_new(NULL, NULL),
                         g_ptr_array_new_with_free_func(file_free),
                         g_hash_table_new(qfs_str_hash, g_str_equal),
                         g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL)};
@@ -142,6 +147,7 @@ CliSource *cli_source_list(const char *path, char **excluded, const CliPath *des
 
 void cli_source_free(CliSource *source) {
   cli_path_free(source->top);
+  g_hash_table_unref(source->in_store);
   g_hash_table_unref(source->by_key);
   g_hash_table_unref(source->expiring);
   g_ptr_array_unref(source->files);

@@ -21,7 +21,9 @@ typedef struct {
   const char *path;
   char **excluded; /* Patterns, or NULL. */
   CliPath *top;
-  GPtrArray *files; /* A directory precedes its entries. The first is the source itself. */
+  dev_t store_device;   /* That of the destination. */
+  GHashTable *in_store; /* The inode numbers of the directories on that device. */
+  GPtrArray *files;     /* A directory precedes its entries. The first is the source itself. */
   GHashTable *by_key;
   GHashTable *expiring; /* The keys that were left out, because they would lose their deadlines. */
 } CliSource;

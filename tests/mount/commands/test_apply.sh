@@ -51,7 +51,8 @@ if [ -n "$allow_other" ]; then
     "a user whom the source's ACL excludes gains nothing"
   is "$(acl from same)" "no changes" "equal ACLs are no change"
   chmod 644 "$mnt/acl/to/denied"
-  is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/denied")" 600 "--perms also closes an existing key to that user"
+  is "$(acl from to >/dev/null && stat -c %a "$mnt/acl/to/denied")" 600 \
+    "--perms also closes an existing key to that user"
   mkdir "$mnt/acl/"{shared,closed} && install -m 660 /dev/null "$mnt/acl/shared/k" && touch "$mnt/acl/closed/k" &&
     setfacl -m u:1234:rw "$mnt/acl/closed/k" && chmod 600 "$mnt/acl/closed/k"
   is "$(acl shared closed) $(stat -c %a "$mnt/acl/closed/k")" "no changes 600" \
@@ -93,16 +94,29 @@ has "$(apply)" "several steps" "a file that had hard links is changed alone"
 rm "$app/same"
 fails_with 2 "inside the other" "the source cannot lie in the target" "$QUORUMFS" apply --from "$app/db" "$app"
 fails_with 2 "inside the other" "nor the target in the source" "$QUORUMFS" apply --from "$app" "$app/new"
+earlier=$(realpath -e "$mnt/.quorumfs/at/-0s") && touch "$app/db/later"
+is "$("$QUORUMFS" apply --from "$earlier/app" "$app" | head -1)" "removed  db/later" \
+  "an earlier state of the target can be its source"
 fails_with 1 "under a lock" "the command keeps its own lock file" \
   flock "$app/lock" "$QUORUMFS" apply --from src "$app"
 if needs_root "other users"; then
   mkdir bound
   fails_with 2 "inside the other" "a bind mount does not hide that the source lies in the target" \
     unshare -m sh -c 'mount --bind "$1/db" bound && "$2" apply --from bound "$1"' - "$app" "$QUORUMFS"
+  fails_with 2 "inside the other" "nor that the target lies in the source" \
+    unshare -m sh -c 'mount --bind "$1" bound && "$2" apply --from bound "$1/db"' - "$app" "$QUORUMFS"
+  fails_with 2 "inside the other" "nor that they share a directory" \
+    unshare -m sh -c 'mount --bind "$1/db" src/db && "$2" apply --from src "$1"' - "$app" "$QUORUMFS"
   chmod 755 "$work" && cp "$QUORUMFS" quorumfs && install -d -o 1234 "$mnt/theirs" theirs
-  other() { setpriv --reuid 1234 --regid 1234 --clear-groups ./quorumfs apply -q --from theirs "$mnt/theirs"; }
+  other() { setpriv --reuid 1234 --regid 1234 --clear-groups ./quorumfs apply -q "$@" --from theirs "$mnt/theirs"; }
   echo 1 >theirs/k && chmod 444 theirs/k && other && echo 2 >theirs/k && other
   is "$(cat "$mnt/theirs/k") $(stat -c %a "$mnt/theirs/k")" "2 444" "an owner can update a read-only key"
+  modes() { (cd "$1" && find . -printf '%p %m\n' | sort); }
+  mkdir -p theirs/ro/{gone,opened,type} && touch theirs/ro/{.,gone,opened,type}/k
+  chmod -R a-w theirs && other --perms
+  rm -r theirs/ro/{k,gone,type} && touch theirs/{ro,ro/opened}/new theirs/ro/type && chmod 755 theirs/ro/opened
+  is "$(other --perms && modes "$mnt/theirs")" "$(modes theirs)" "--perms can change read-only directories again"
+  rm -r theirs/ro && chmod 755 theirs && other --perms
   install -m 600 /dev/null theirs/closed
   fails_with 1 "closed: Permission denied" "an unreadable source is refused" other
   rm theirs/closed && mkdir -m 700 "$mnt/theirs/closed"
