@@ -77,10 +77,7 @@ static int change(CliWriter *writer, CliPath *top, const CliDifference *differen
   if (cli_run.dry_run)
     return CLI_OK;
   gboolean has_prepared = FALSE; /* Directories alone do not count as a change. */
-  int status =
-      difference->openings->len > 0 ? set_modes(writer, top, difference->openings) : CLI_OK;
-  if (status == CLI_OK)
-    status = cli_writer_run(writer, obstacles, difference->obstacles);
+  int status = cli_writer_run(writer, obstacles, difference->obstacles);
   if (status == CLI_OK)
     status = cli_tree_create(tree, &has_prepared);
   if (status == CLI_OK)

@@ -39,8 +39,6 @@ typedef struct {
   const CliPath *top;
   Stored *stored; /* Parallel to source->files. */
   GPtrArray *removals;
-  GHashTable *
-      read_only; /* Maps the keys of the stored directories that their owners cannot change to modes. */
   GArray *levels;
   GString *key;
   char *skipped;                 /* The last excluded key with a final '/', or NULL. */
@@ -125,8 +123,6 @@ static int take_file(Scan *scan, const QfsScanFrame *frame, const char *data) {
   }
   if (S_ISDIR(frame->mode))
     g_array_append_val(scan->levels, level);
-  if (S_ISDIR(frame->mode) && (frame->mode & S_IWUSR) == 0)
-    g_hash_table_insert(scan->read_only, g_strdup(scan->key->str), GUINT_TO_POINTER(frame->mode));
   return scan->compared != NULL && scan->fd < 0 ? REPORTED : 0;
 }
 
@@ -231,13 +227,20 @@ static gboolean fit_to_acl(const Scan *scan, const CliSourceFile *file, guint li
   if (*mode == permissions(st.st_mode) ||
       (g_bytes_get_size(acl) > 0 && g_bytes_equal(acl, file->acl)))
     *mode = (listed_mode & 0777) | (*mode & S_ISVTX);
+  /* The kernel would clear the bit, and new keys would belong to the caller's group. */
+  if (*mode != listed_mode && S_ISDIR(st.st_mode) && (st.st_mode & S_ISGID) != 0 &&
+      geteuid() != 0 && st.st_gid != getegid() && !group_member(st.st_gid)) {
+    cli_rpc_failed(path, EPERM,
+                   "a new mode would clear its set-group-ID bit, because you are not in its group");
+    return FALSE;
+  }
   return TRUE;
 }
 
 /* Adds the entry for a file of the source, unless the store has it already. */
 static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   CliDifference *difference = scan->difference;
-  Stored *stored = &scan->stored[file->index];
+  const Stored *stored = &scan->stored[file->index];
   const guint old_mode = permissions(stored->mode);
   guint mode = permissions(file->mode);
   const gboolean exists = ((file->mode ^ stored->mode) & S_IFMT) == 0,
@@ -260,7 +263,6 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   if (S_ISDIR(file->mode) && exists) {
     action->mode = (mode & old_mode) | ((mode | old_mode) & S_ISVTX);
     add_put(difference->modes, file, mode, CLI_MODE_LISTED);
-    stored->differs = TRUE;
   } else if (S_ISLNK(file->mode)) {
     entry->value = cli_value_of(g_bytes_new(file->target, strlen(file->target)));
   } else if (S_ISREG(file->mode)) {
@@ -275,24 +277,6 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
     return cli_source_load(scan->source, file, &entry->value);
   }
   return TRUE;
-}
-
-/* Lets the owner change those directories of `entries` that --perms has made read-only. */
-static void open_directories(const Scan *scan, const GPtrArray *entries) {
-  for (guint i = 0; i < entries->len; i++) {
-    const char *key = ((const CliEntry *)entries->pdata[i])->key, *slash = strrchr(key, '/');
-    g_autofree char *above = g_strndup(key, slash != NULL ? (gsize)(slash - key) : 0);
-    const mode_t mode = GPOINTER_TO_UINT(g_hash_table_lookup(scan->read_only, above));
-    struct stat st;
-    if (*key == '\0' || !g_hash_table_remove(scan->read_only, above) ||
-        !stat_key(scan, above, &st) || st.st_uid != geteuid())
-      continue;
-    const CliSourceFile directory = {.key = above, .mode = mode},
-                        *file = g_hash_table_lookup(scan->source->by_key, above);
-    add_put(scan->difference->openings, &directory, permissions(mode) | S_IWUSR, CLI_MODE_LISTED);
-    if (file != NULL && S_ISDIR(file->mode) && !scan->stored[file->index].differs)
-      add_put(scan->difference->modes, &directory, permissions(mode), CLI_MODE_LISTED);
-  }
 }
 
 /* Orders the puts of values, the puts of links, the other removals and those of directories. */
@@ -312,7 +296,6 @@ static gint by_turn(gconstpointer a, gconstpointer b) {
 
 gboolean cli_difference_find(CliDifference *difference, const CliSource *source,
                              const CliPath *top) {
-  difference->openings = cli_entries_new();
   difference->obstacles = cli_entries_new();
   difference->entries = cli_entries_new();
   difference->modes = cli_entries_new();
@@ -320,8 +303,7 @@ gboolean cli_difference_find(CliDifference *difference, const CliSource *source,
   g_autoptr(GPtrArray) removals = cli_entries_new();
   g_autoptr(GArray) levels = g_array_new(FALSE, FALSE, sizeof(Level));
   g_autoptr(GString) key = g_string_new(NULL);
-  g_autoptr(GHashTable) read_only = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-  Scan scan = {difference, source, top, stored, removals, read_only, levels, key, .fd = -1};
+  Scan scan = {difference, source, top, stored, removals, levels, key, .fd = -1};
   gboolean is_fine = top->error == ENOENT || read_store(&scan);
   g_free(scan.skipped);
   for (guint i = 0; is_fine && i < source->files->len; i++)
@@ -330,17 +312,12 @@ gboolean cli_difference_find(CliDifference *difference, const CliSource *source,
     if (((const CliEntry *)removals->pdata[i])->action.verb != CLI_VERB_DELETE)
       g_ptr_array_remove_index(removals, i);
   g_ptr_array_extend_and_steal(difference->entries, g_steal_pointer(&removals));
-  if (difference->copies_modes) {
-    open_directories(&scan, difference->obstacles);
-    open_directories(&scan, difference->entries);
-  }
   g_ptr_array_sort(difference->obstacles, by_turn);
   g_ptr_array_sort(difference->entries, by_turn);
   return is_fine;
 }
 
 void cli_difference_clear(CliDifference *difference) {
-  g_clear_pointer(&difference->openings, g_ptr_array_unref);
   g_clear_pointer(&difference->obstacles, g_ptr_array_unref);
   g_clear_pointer(&difference->entries, g_ptr_array_unref);
   g_clear_pointer(&difference->modes, g_ptr_array_unref);

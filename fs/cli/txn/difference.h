@@ -8,8 +8,6 @@ typedef struct {
   gboolean may_empty; /* A directory of both trees may lose all its keys. */
 
   /* Outputs, which cli_difference_clear frees. Each array is in an order in which it can be carried out. */
-  GPtrArray
-      *openings; /* Modes that let the owner change read-only directories, until `modes` are set. */
   GPtrArray *obstacles; /* The removals of files whose names the source has with another type. */
   /* The other additions and changes, and then the other removals. A change of a value is conditional on the
    * version that was compared. The mode of an existing directory is the intersection of its old and new one. */

@@ -111,12 +111,9 @@ if needs_root "other users"; then
   other() { setpriv --reuid 1234 --regid 1234 --clear-groups ./quorumfs apply -q "$@" --from theirs "$mnt/theirs"; }
   echo 1 >theirs/k && chmod 444 theirs/k && other && echo 2 >theirs/k && other
   is "$(cat "$mnt/theirs/k") $(stat -c %a "$mnt/theirs/k")" "2 444" "an owner can update a read-only key"
-  modes() { (cd "$1" && find . -printf '%p %m\n' | sort); }
-  mkdir -p theirs/ro/{gone,opened,type} && touch theirs/ro/{.,gone,opened,type}/k
-  chmod -R a-w theirs && other --perms
-  rm -r theirs/ro/{k,gone,type} && touch theirs/{ro,ro/opened}/new theirs/ro/type && chmod 755 theirs/ro/opened
-  is "$(other --perms && modes "$mnt/theirs")" "$(modes theirs)" "--perms can change read-only directories again"
-  rm -r theirs/ro && chmod 755 theirs && other --perms
+  chgrp 4321 "$mnt/theirs" && chmod 2750 "$mnt/theirs"
+  fails_with 1 "set-group-ID" "a new mode does not cost a directory its group" other --perms
+  chmod 00755 "$mnt/theirs"
   install -m 600 /dev/null theirs/closed
   fails_with 1 "closed: Permission denied" "an unreadable source is refused" other
   rm theirs/closed && mkdir -m 700 "$mnt/theirs/closed"
