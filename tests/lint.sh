@@ -118,6 +118,7 @@ fi
 work=$(mktemp -d) || exit 2
 trap 'rm -rf "$work"' EXIT
 renice -n 10 -p $$ >/dev/null 2>&1 # Other tests run at the same time.
+unset MALLOC_PERTURB_ # It serves to test the product, and it makes clang-tidy a third slower.
 points=0 status=0
 check "the C files are formatted (tests/lint.sh --format formats them)" format_c --dry-run --Werror
 check "the Python files are formatted (likewise)" format_python --check --diff

@@ -34,9 +34,10 @@ export ASAN_OPTIONS=detect_stack_use_after_return=1 UBSAN_OPTIONS=halt_on_error=
 export TSAN_OPTIONS=suppressions=$top/tests/tsan.supp:history_size=4 G_SLICE=always-malloc
 export SEED=${SEED:-1}
 
-# build_step COMMAND...: runs at low priority, because other tests run at the same time.
+# build_step COMMAND...: runs at low priority, because other tests run at the same time. MALLOC_PERTURB_ would only
+# slow the compiler.
 build_step() {
-  nice flock "$variant" "$@" >"$work/log" 2>&1 && return
+  nice env -u MALLOC_PERTURB_ flock "$variant" "$@" >"$work/log" 2>&1 && return
   tail -60 "$work/log" | sed 's/^/# /'
   printf 'not ok 1 - the build in %s\n1..1\n' "$variant"
   exit 1
@@ -45,8 +46,8 @@ build_step() {
 # configure COMPILER OPTION...
 configure() {
   mkdir -p "$variant"
-  [ -e "$variant/build.ninja" ] || build_step env CC="$1" meson setup --buildtype=debugoptimized \
-    -Doptimization=1 -Db_lundef=false "${@:2}" "$variant" "$top"
+  [ -e "$variant/build.ninja" ] || build_step env CC="$1" meson setup -Doptimization=1 -Db_lundef=false \
+    "${@:2}" "$variant" "$top"
   build_step ninja -C "$variant" build.ninja
 }
 

@@ -48,10 +48,11 @@ def stall(request):
 
 
 def pump(source, target, carries_requests=False):
+    buffer = memoryview(bytearray(1 << 20))  # With MALLOC_PERTURB_, recv() would fill this much memory for each packet.
     with source, target, contextlib.suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with contextlib.suppress(OSError):
-            while data := source.recv(1 << 20):
+            while data := bytes(buffer[: source.recv_into(buffer)]):
                 delay()
                 hold(data)
                 if carries_requests:
