@@ -22,7 +22,7 @@ check_family() {
   local how=$1 watcher command said
   shift
   is "$("$@" status --json | jq -r .store)" "$store" "$how: status reports on the store"
-  has "$("$@" top -n 1 -d 0.1s)" "$mnt" "$how: top shows the store"
+  has "$(COLUMNS=500 "$@" top -n 1 -d 0.1s)" "$mnt" "$how: top shows the store"
   is "$("$@" scrub --json 2>&1 | jq -c '[.command, .lost_rows, .mountpoint]')" '["scrub",0,null]' "$how: scrub runs"
 
   limited 60 "$@" watch -n 1 >"$work/watched" &
