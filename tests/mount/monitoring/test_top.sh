@@ -79,7 +79,8 @@ top "top shows that a node is down, and how to fix it" \
   see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To fix: ' see \
   ' up$' see '^5 +down +[0-9]+ keys ' run "echo up >'$mnt/.quorumfs/nodes/5/state'" see '^5 +up' key q end 0
 set_state 5 down
-is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2s "$mnt" | sed -z 's/ \\\n */ /g; s/with:\n */with: /' | grep '^To fix')" \
+narrow=$(COLUMNS=$((${#QUORUMFS} + ${#mnt})) "$QUORUMFS" top -n 1 -d 0.2s "$mnt") # Each path fits, but not both.
+is "$(sed -z 's/ \\\n */ /g; s/with:\n */with: /' <<<"$narrow" | grep '^To fix')" \
   "$("$QUORUMFS" status "$mnt" | grep '^To fix')" \
   "the command that top suggests is still valid shell when it wraps onto two lines"
 set_state 5 up
