@@ -50,14 +50,33 @@ check_line_length() {
 
 run_shellcheck() { xargs shellcheck -x --severity=warning; }
 
-# outline_of LIBRARY...: prints a script that only assigns, reads and defines the same names as the libraries.
+# outline_of LIBRARY...: prints a script that only assigns, reads and defines the same names as the libraries,
+# one in each line.
 outline_of() {
   local code
   code=$(grep -hv '^ *#' "$@")
-  grep -oP '(^|[\s;])\K[a-zA-Z_]\w*=\(?' <<<"$code" | sort -u | sed 's/($/()/' | paste -sd ' '
-  grep -oP '\bread -r \K\w+' <<<"$code" | sort -u | sed 's/$/=/' | paste -sd ' '
-  echo ": \"$(grep -oP '\$\{?#?\K[a-zA-Z_]\w*' <<<"$code" | sort -u | sed 's/^/$/' | paste -sd ' ')\""
+  grep -oP '(^|[\s;])\K[a-zA-Z_]\w*=\(?' <<<"$code" | sort -u | sed 's/($/()/'
+  grep -oP '\bread -r \K\w+' <<<"$code" | sort -u | sed 's/$/=/'
+  grep -oP '\$\{?#?\K[a-zA-Z_]\w*' <<<"$code" | sort -u | sed 's/.*/: "$&"/'
   grep -oP '^\w+\(\)' <<<"$code" | sed 's/$/ { :; }/'
+}
+
+# with_helpers SCRIPT: prints the script and the scripts that it names.
+with_helpers() {
+  cat "$1"
+  find tests -name '*.sh' | grep -Ff <(grep -oP '/\w+\.sh' "$1") | xargs -r cat
+}
+
+# Each name in the outline slows shellcheck, so a script gets only those that it mentions.
+check_against_outline() {
+  local script result=0
+  while read -r script; do
+    : >tests/lib/tap.sh # It is one of the helpers.
+    with_helpers "$script" | grep -oP '\w+' | sort -u >words
+    grep -wFf words outline >tests/lib/tap.sh
+    run_shellcheck <<<"$script" || result=1
+  done
+  return "$result"
 }
 
 # A library is analysed again for each script that sources it, which takes ten times as long as a mount test itself.
@@ -67,9 +86,9 @@ check_scripts() {
     printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh' ! -path 'tests/mount/*'
   } | run_shellcheck || return
   cp -r --parents .shellcheckrc tests/lib tests/mount "$work" || return
-  outline_of tests/lib/{tap,etcd}.sh fs/dist/fuse.sh >"$work/tests/lib/tap.sh"
+  outline_of tests/lib/{tap,etcd}.sh fs/dist/fuse.sh >"$work/outline"
   : >"$work/tests/lib/etcd.sh" # tap.sh sources it.
-  (cd "$work" && find tests/mount -name '*.sh' | run_shellcheck)
+  (cd "$work" && find tests/mount -name '*.sh' | check_against_outline)
 }
 
 # The tests compile many files a second time. Those commands are left out, so that each file is checked once. clang
