@@ -1,5 +1,6 @@
 /* put_and_delete.c - the commands `quorumfs put` and `quorumfs delete`, which change one key. */
 #include "cluster/hybrid_clock.h"
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/lock/own_locks.h"
 #include "fs/cli/txn/batch.h"
@@ -155,7 +156,7 @@ static int change_key(Change *change, const char *timestamp, const char *if_time
   if (found == NULL || cli_refuse_reserved(path, found->key))
     return CLI_FAILED;
   if (g_str_has_suffix(path, "/")) {
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key cannot end in '/'", path);
+    cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_INVALID_KEY, "%s: a key cannot end in '/'", path);
     return CLI_FAILED;
   }
   g_autofree char *name = g_path_get_basename(path);

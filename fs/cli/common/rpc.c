@@ -2,6 +2,7 @@
 #include "fs/cli/common/rpc.h"
 
 #include "fs/cli/common/cli.h"
+#include "fs/cli/common/refusal.h"
 #include "storage/record/record.h"
 
 #include <errno.h>
@@ -133,9 +134,10 @@ int cli_rpc_failed(const char *path, int error, const char *explanation) {
   if (error == EPROTO)
     cli_fail(CLI_CODE_UNSUPPORTED, "%s: " CLI_OTHER_PROTOCOL, path);
   else if (explanation == NULL || *explanation == '\0')
-    cli_fail(cli_code(error), "%s: %s", path, g_strerror(error));
+    cli_refuse(cli_code(error), cli_reason(error), "%s: %s", path, g_strerror(error));
   else
-    cli_fail(cli_code(error), "%s: %s (%s)", path, g_strerror(error), explanation);
+    cli_refuse(cli_code(error), cli_reason(error), "%s: %s (%s)", path, g_strerror(error),
+               explanation);
   return CLI_FAILED;
 }
 

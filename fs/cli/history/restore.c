@@ -7,6 +7,7 @@
  * renamed or a directory above it replaced, and, unless a version is named, if the path has a symbolic
  * link or a hard link would be cut.
  */
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/copy/channel.h"
 #include "fs/cli/history/common/copy_file.h"
 #include "fs/cli/history/rollback/rollback.h"
@@ -73,38 +74,39 @@ static void fail_as_closed(const Restore *r, const QfsStep *step) {
     g_autofree char *word = cli_path_word(r->history.root, step->held->pdata[i], FALSE);
     g_string_append_printf(files, " %s", word);
   }
-  cli_fail(CLI_CODE_DENIED,
-           "restore: %s: its owner and permissions were not restored, "
-           "because some users would gain access to data that the snapshot lacks:%s%s; stop the "
-           "programs "
-           "that write those files or move the files away, and run the command again",
-           path, files->str, step->held->len == QFS_HELD_MAX ? " ..." : "");
+  cli_refuse(CLI_CODE_DENIED, CLI_REASON_WOULD_EXPOSE,
+             "restore: %s: its owner and permissions were not restored, "
+             "because some users would gain access to data that the snapshot lacks:%s%s; stop the "
+             "programs "
+             "that write those files or move the files away, and run the command again",
+             path, files->str, step->held->len == QFS_HELD_MAX ? " ..." : "");
 }
 
 static int fail_at(const Restore *r, const char *key, int error) {
   g_autofree char *path = path_of(r, key);
   if (error == QFS_EEXPOSED)
-    cli_fail(CLI_CODE_DENIED,
-             "restore: %s: not restored, because a directory above it may now have another "
-             "owner or group, or wider permissions; restore that directory, or use 'quorumfs "
-             "undelete --at WHEN --into DIR'",
-             path);
+    cli_refuse(CLI_CODE_DENIED, CLI_REASON_WOULD_EXPOSE,
+               "restore: %s: not restored, because a directory above it may now have another "
+               "owner or group, or wider permissions; restore that directory, or use 'quorumfs "
+               "undelete --at WHEN --into DIR'",
+               path);
   else if (error == QFS_EEXPIRING)
-    cli_fail(
-        CLI_CODE_DENIED,
+    cli_refuse(
+        CLI_CODE_DENIED, CLI_REASON_EXPIRING_KEY,
         "restore: %s: not restored, because it was replaced by a directory with another owner or "
         "group, or with wider permissions, and that holds an expiring key; wait until the key is "
         "gone, or use 'quorumfs undelete --at WHEN --into DIR'",
         path);
   else if (error == QFS_EFOREIGN || error == QFS_ESIDECAR)
-    cli_fail(
-        CLI_CODE_FAILED,
+    cli_refuse(
+        CLI_CODE_FAILED, CLI_REASON_DATABASE_JOURNAL,
         "restore: %s: not restored, because this SQLite database would lack the -journal or -wal "
         "file of that version, or have another one; restore its directory from a snapshot, or use "
         "'quorumfs undelete --at WHEN --into DIR'",
         path);
   else if (error == EXDEV)
-    cli_fail(CLI_CODE_BUSY, "restore: %s is a mount point; unmount it first", path);
+    cli_refuse(CLI_CODE_BUSY, CLI_REASON_INNER_MOUNT,
+               "restore: %s is a mount point; unmount it first", path);
   else if (r->at.kind != CLI_STATE_TRASH)
     cli_history_fail_reading(&r->history, path, error);
   else
@@ -280,8 +282,8 @@ static int select_entries(Restore *r) {
     return top != NULL ? qfs_timeline_fail_absent(&r->history, &r->at) : CLI_FAILED;
   if (entry->kind == QFS_KIND_DIRECTORY) {
     g_autofree char *path = qfs_shell_path(r->history.path);
-    cli_fail(
-        CLI_CODE_NOT_A_KEY,
+    cli_refuse(
+        CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
         "restore: %s is a deleted directory; to restore it with its files, run: quorumfs undelete "
         "--at %s %s",
         r->at.name, r->at.name, path);

@@ -3,6 +3,7 @@
  * It is `import` without the keys that are there already, and with removals. Everything is compared, read and
  * checked before the first change.
  */
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/txn/difference.h"
 #include "fs/cli/txn/writer.h"
 #include "fs/util/shell.h"
@@ -156,17 +157,18 @@ static int print_result(const CliDifference *difference, const char *division, g
 static int run(CliWriter *writer, CliPath *top, const CliSource *source,
                CliDifference *difference) {
   if (source->files->len == 1) {
-    cli_error("apply: the source %s is empty, so nothing was changed; to remove all keys, use rm",
-              source->path);
+    cli_refuse(CLI_CODE_FAILED, CLI_REASON_EMPTY_SOURCE,
+               "apply: the source %s is empty, so nothing was changed; to remove all keys, use rm",
+               source->path);
     return CLI_FAILED;
   }
   if (!cli_difference_find(difference, source, top))
     return CLI_FAILED;
   const char *division = find_division(difference);
   if (division != NULL && writer->is_atomic) {
-    cli_fail(CLI_CODE_TOO_LARGE,
-             "apply: nothing was changed, because --atomic needs one transaction, but %s",
-             division);
+    cli_refuse(CLI_CODE_TOO_LARGE, CLI_REASON_TRANSACTION_LIMIT,
+               "apply: nothing was changed, because --atomic needs one transaction, but %s",
+               division);
     return CLI_FAILED;
   }
   int status = difference->entries->len > 0 ? change(writer, top, difference) : CLI_OK;

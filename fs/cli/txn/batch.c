@@ -1,6 +1,8 @@
 /* batch.c - the client's side of the verbs CHANGE and UPLOAD. See batch.h. */
 #include "fs/cli/txn/batch.h"
 
+#include "fs/cli/common/refusal.h"
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -150,6 +152,6 @@ int cli_batch_report(const CliStore *store, const char *path, const CliRefusal *
     return cli_rpc_failed(named, ENOENT, "its directory was replaced meanwhile");
   if (refusal->error != EINVAL)
     return commit_failed(named, refusal->error, refusal->explanation);
-  cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", named);
+  cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE, "%s: not a regular file", named);
   return CLI_FAILED;
 }

@@ -5,6 +5,7 @@
  */
 #include "fs/cli/txn/difference.h"
 
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/get/get_many.h"
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/txn/import_tree.h"
@@ -47,8 +48,8 @@ typedef struct {
   guint64 left; /* Its bytes that have not been compared. */
 } Scan;
 
-static int refuse(const Scan *scan, CliCode code, const char *reason) {
-  cli_fail(code, "apply: %s/%s %s", scan->top->absolute, scan->key->str, reason);
+static int refuse(const Scan *scan, CliCode code, CliReason reason, const char *text) {
+  cli_refuse(code, reason, "apply: %s/%s %s", scan->top->absolute, scan->key->str, text);
   return REPORTED;
 }
 
@@ -59,7 +60,7 @@ static int keep(const Scan *scan) {
   for (guint i = 0; i < scan->levels->len; i++) {
     const Level *level = &g_array_index(scan->levels, Level, i);
     if (level->is_obstacle)
-      return refuse(scan, CLI_CODE_NOT_A_KEY,
+      return refuse(scan, CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
                     "is excluded or expires, but the source has a file in place of its directory");
     if (level->removal != NULL)
       level->removal->action.verb = CLI_VERB_REQUIRE;
@@ -96,13 +97,14 @@ static int take_file(Scan *scan, const QfsScanFrame *frame, const char *data) {
   if (frame->deadline_ms != 0) {
     scan->difference->expiring++;
     return file == NULL ? keep(scan)
-                        : refuse(scan, CLI_CODE_FAILED,
+                        : refuse(scan, CLI_CODE_FAILED, CLI_REASON_EXPIRING_KEY,
                                  "expires, but the source has that name too; delete or exclude it");
   }
   if (scan->levels->len == 0 && !S_ISDIR(frame->mode))
     return ENOTDIR;
   if (S_ISDIR(frame->mode) && is_in_source(scan))
-    return refuse(scan, CLI_CODE_USAGE, "is part of the source, so one tree lies inside the other");
+    return refuse(scan, CLI_CODE_USAGE, CLI_REASON_NESTED_TREES,
+                  "is part of the source, so one tree lies inside the other");
   Level level = scan->levels->len > 0 ? g_array_index(scan->levels, Level, scan->levels->len - 1)
                                       : (Level){.source = scan->source->files->pdata[0]};
   level.key_len = scan->key->len;
@@ -246,9 +248,10 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   const gboolean exists = ((file->mode ^ stored->mode) & S_IFMT) == 0,
                  sets_mode = difference->copies_modes && !S_ISLNK(file->mode);
   if (stored->is_emptied && !difference->may_empty) {
-    cli_error("apply: %s/%s has no files, so its keys in the store would all be removed; if you "
-              "mean that, add --force",
-              scan->source->path, file->key);
+    cli_refuse(CLI_CODE_FAILED, CLI_REASON_EMPTY_SOURCE,
+               "apply: %s/%s has no files, so its keys in the store would all be removed; if you "
+               "mean that, add --force",
+               scan->source->path, file->key);
     return FALSE;
   }
   if (exists && sets_mode && mode != old_mode && !fit_to_acl(scan, file, old_mode, &mode))

@@ -1,4 +1,5 @@
 /* names.c - finds the keys of `txn` and `import` that cannot be files. */
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/txn/entry.h"
 
 #include "storage/record/hash.h"
@@ -97,7 +98,8 @@ void cli_index_names(const GPtrArray *entries, const char *name) {
 
 static gboolean admit(const CliEntry *entry, const char *fault) {
   if (fault != NULL)
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: the key '%s' %s", cli_run.command, entry->key, fault);
+    cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_INVALID_KEY, "%s: the key '%s' %s", cli_run.command,
+               entry->key, fault);
   return fault == NULL;
 }
 

@@ -1,6 +1,7 @@
 /* source.c - lists and reads the source of `apply`. See source.h. */
 #include "fs/cli/txn/source.h"
 
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/txn/import_tree.h"
 #include "fs/util/time_xattrs.h"
@@ -72,8 +73,8 @@ static gboolean list_name(CliSource *source, CliSourceFile *parent, int dir, con
   if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
     return fail(source, key, errno, NULL);
   if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode) && !S_ISLNK(st.st_mode)) {
-    cli_fail(CLI_CODE_NOT_A_KEY, "apply: %s/%s is a special file; leave it out with --exclude",
-             source->path, key);
+    cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
+               "apply: %s/%s is a special file; leave it out with --exclude", source->path, key);
     return FALSE;
   }
   g_autofree char *path = g_build_filename(source->path, key, NULL);
@@ -131,8 +132,9 @@ CliSource *cli_source_list(const char *path, char **excluded, const CliPath *des
     return NULL;
   }
   if (contains(top, destination) || contains(destination, top)) {
-    cli_fail(CLI_CODE_USAGE, "apply: one of %s and %s lies inside the other", top->absolute,
-             destination->absolute);
+    cli_refuse(CLI_CODE_USAGE, CLI_REASON_NESTED_TREES,
+               "apply: one of %s and %s lies inside the other", top->absolute,
+               destination->absolute);
     return NULL;
   }
   if (add_file(source, NULL, "", &st) == NULL)

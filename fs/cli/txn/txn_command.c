@@ -3,6 +3,7 @@
  * A check needs the permission to read its key. Only the owner can change the mode of an existing
  * key, and may then also replace a read-only value.
  */
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/txn/import_tree.h"
 #include "fs/cli/txn/txn.h"
 
@@ -32,7 +33,8 @@ static const CliUsage usage = {
 
 gboolean cli_txn_admit(const GPtrArray *entries) {
   if (entries->len > LINES_MAX) {
-    cli_fail(CLI_CODE_TOO_LARGE, "txn: the input may have at most %u lines", LINES_MAX);
+    cli_refuse(CLI_CODE_TOO_LARGE, CLI_REASON_TRANSACTION_LIMIT,
+               "txn: the input may have at most %u lines", LINES_MAX);
     return FALSE;
   }
   CliEntry *last = entries->pdata[entries->len - 1];

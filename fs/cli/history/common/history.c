@@ -1,5 +1,6 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/common/history.h"
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/common/rpc.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
@@ -34,6 +35,18 @@ static const char *explain(int error) {
   }
 }
 
+static CliReason reason_for(int error) {
+  switch (error) {
+  case EXDEV:
+    return CLI_REASON_INNER_MOUNT;
+  case EISDIR:
+  case ENOTDIR:
+    return CLI_REASON_WRONG_TYPE;
+  default:
+    return CLI_REASON_NONE;
+  }
+}
+
 int cli_history_require_snapshots(const CliHistory *history) {
   if (!history->is_multihost)
     return CLI_OK;
@@ -43,10 +56,10 @@ int cli_history_require_snapshots(const CliHistory *history) {
 
 int cli_history_fail(const CliHistory *history, const char *what, int error) {
   if (error == ESTALE && history->is_multihost)
-    cli_fail(cli_code(error),
-             "%s: %s: the trash entry was discarded, or its data was changed after the deletion "
-             "through an open descriptor or another hard link",
-             history->command, what);
+    cli_refuse(cli_code(error), CLI_REASON_NO_VERSION,
+               "%s: %s: the trash entry was discarded, or its data was changed after the deletion "
+               "through an open descriptor or another hard link",
+               history->command, what);
   else if (error == EAGAIN)
     cli_fail(CLI_CODE_BUSY, "%s: %s: left as it is, because another program is changing it",
              history->command, what);
@@ -56,15 +69,16 @@ int cli_history_fail(const CliHistory *history, const char *what, int error) {
              "keep them",
              history->command, what);
   else
-    cli_fail(cli_code(error), "%s: %s: %s", history->command, what, explain(error));
+    cli_refuse(cli_code(error), reason_for(error), "%s: %s: %s", history->command, what,
+               explain(error));
   return CLI_FAILED;
 }
 
 int cli_history_fail_reading(const CliHistory *history, const char *what, int error) {
   if (error != ESTALE || !history->is_multihost)
     return cli_history_fail(history, what, error);
-  cli_fail(
-      cli_code(error),
+  cli_refuse(
+      cli_code(error), CLI_REASON_NO_VERSION,
       "%s: %s: nothing was changed, because etcd has discarded that revision, or the old data of "
       "a large file; the settings compact and gc_delay say how long those last",
       history->command, what);
@@ -74,8 +88,8 @@ int cli_history_fail_reading(const CliHistory *history, const char *what, int er
 int cli_history_fail_expired(const CliHistory *history, const char *when) {
   g_autofree char *path = qfs_shell_path(history->path),
                   *at = qfs_shell_word(when != NULL ? when : "");
-  cli_fail(
-      CLI_CODE_NOT_FOUND,
+  cli_refuse(
+      CLI_CODE_NOT_FOUND, CLI_REASON_EXPIRED,
       "%s: %s: the deadline of that version has passed; to copy its bytes, run: quorumfs undelete "
       "%s%s%s--into DIR %s",
       history->command, history->path, when != NULL ? "--at " : "", when != NULL ? at : "",

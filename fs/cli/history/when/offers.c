@@ -25,7 +25,7 @@ static char *command_for(const CliHistory *history, const char *at) {
 }
 
 CliOffers cli_offers_new(void) {
-  return (CliOffers){json_array(), g_string_new(NULL)};
+  return (CliOffers){json_array(), g_string_new(NULL), CLI_REASON_SEVERAL_VERSIONS};
 }
 
 void cli_offers_clear(CliOffers *offers) {
@@ -39,7 +39,7 @@ int cli_offers_fail(const CliOffers *offers, const CliHistory *history, const ch
   g_autofree char *reason = g_strdup_vprintf(format, arguments),
                   *message = g_strdup_printf("%s: %s: %s", history->command, history->path, reason);
   va_end(arguments);
-  cli_fail_ambiguous(message, offers->choices, offers->text->str);
+  cli_fail_ambiguous(offers->reason, message, offers->choices, offers->text->str);
   return CLI_FAILED;
 }
 

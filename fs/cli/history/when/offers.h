@@ -4,12 +4,14 @@
  */
 #pragma once
 
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/history/when/timeline.h"
 
 /* The commands that an ambiguous command offers instead of acting. */
 typedef struct {
   json_t *choices;
   GString *text;
+  CliReason reason; /* Why the user must choose. At first, it is CLI_REASON_SEVERAL_VERSIONS. */
 } CliOffers;
 
 CliOffers cli_offers_new(void);

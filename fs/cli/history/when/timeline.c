@@ -1,6 +1,7 @@
 /* timeline.c - merges the snapshots and the trash entries of a path by their sequence numbers. See
  * timeline.h. */
 #include "fs/cli/history/when/timeline.h"
+#include "fs/cli/common/refusal.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/author.h"
@@ -180,12 +181,13 @@ int qfs_timeline_fail_absent(const CliHistory *history, const CliState *state) {
       rows->len > 0           ? g_strdup_printf("'quorumfs log %s' lists its versions", path)
       : history->is_multihost ? qfs_timeline_mention_revisions(history)
                               : g_strdup("the store has no version of this path");
-  cli_fail(CLI_CODE_NOT_FOUND, "%s: %s %s%s; %s", history->command, history->path,
-           state->kind == CLI_STATE_REVISION   ? "does not exist in revision "
-           : state->kind == CLI_STATE_SNAPSHOT ? "does not exist in snapshot "
-           : state->kind == CLI_STATE_TRASH    ? "has no trash entry "
-                                               : "does not exist ",
-           state->name, advice);
+  cli_refuse(CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION, "%s: %s %s%s; %s", history->command,
+             history->path,
+             state->kind == CLI_STATE_REVISION   ? "does not exist in revision "
+             : state->kind == CLI_STATE_SNAPSHOT ? "does not exist in snapshot "
+             : state->kind == CLI_STATE_TRASH    ? "has no trash entry "
+                                                 : "does not exist ",
+             state->name, advice);
   return CLI_FAILED;
 }
 

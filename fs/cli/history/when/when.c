@@ -1,5 +1,6 @@
 /* when.c - resolves each form of WHEN. See when.h. */
 #include "fs/cli/history/when/when.h"
+#include "fs/cli/common/refusal.h"
 #include "fs/cli/history/when/offers.h"
 #include "fs/cli/history/when/state_at.h"
 
@@ -23,8 +24,9 @@ static int fail_without_previous(const CliHistory *history, const QfsVersion *li
         &offers, history,
         "%s; %s%s%snothing was changed; choose a version, or see 'quorumfs log':", reason, backup,
         revisions != NULL ? revisions : "", revisions != NULL ? "; " : "");
-  cli_fail(CLI_CODE_NOT_FOUND, "%s: %s: %s; %s%s", history->command, history->path, reason, backup,
-           revisions != NULL ? revisions : "the store has no other version under this name");
+  cli_refuse(CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION, "%s: %s: %s; %s%s", history->command,
+             history->path, reason, backup,
+             revisions != NULL ? revisions : "the store has no other version under this name");
   return CLI_FAILED;
 }
 
@@ -49,8 +51,9 @@ static int use_previous(const CliHistory *history, const QfsVersion *live, CliSt
   const QfsRecord *entry = qfs_deleted_version(node, 1);
   const gboolean is_file = entry != NULL && entry->kind != QFS_KIND_DIRECTORY;
   if (live->error == 0 ? S_ISDIR(live->st.st_mode) : entry != NULL && !is_file) {
-    cli_fail(CLI_CODE_NOT_FOUND, "%s: %s is not a file with a previous version; see 'quorumfs log'",
-             history->command, history->path);
+    cli_refuse(CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION,
+               "%s: %s is not a file with a previous version; see 'quorumfs log'", history->command,
+               history->path);
     return CLI_FAILED;
   }
   if (!is_file || !is_from_last_change(history, node, entry, live) ||
@@ -124,6 +127,7 @@ static int fail_as_hard_linked(const CliHistory *history, const CliState *at) {
   g_auto(QfsVersion) old = cli_state_find(history, at);
   g_autofree char *size = cli_size_text(old.st.st_size);
   cli_offer(&offers, history, at->name, old.st.st_ctim.tv_sec, size);
+  offers.reason = CLI_REASON_HARD_LINK;
   return cli_offers_fail(
       &offers, history,
       "nothing was changed, because its other hard links would stay as they are; "
