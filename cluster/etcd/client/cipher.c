@@ -6,12 +6,12 @@
 #include "cluster/etcd/protocol/schema.h"
 #include "cluster/etcd/protocol/txn.h"
 #include "cluster/etcd/values/chunk_map.h"
-#include "storage/record/acl.h"
 
+#include <fcntl.h>
 #include <gnutls/crypto.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #define OPTION "encryption_key_file"
@@ -31,7 +31,7 @@ struct Cipher {
   gnutls_aead_cipher_hd_t siv; /* NULL until the store is known. */
 };
 
-/* With valid arguments, GnuTLS fails only if it lacks memory, random numbers or the algorithm. */
+/* Once cipher_enter_store has succeeded, GnuTLS fails only if it lacks memory or random numbers. */
 static void require(int result) {
   if (result < 0)
     g_error("encryption has failed: %s", gnutls_strerror(result));
@@ -44,13 +44,17 @@ static gpointer refuse(GError **error, const char *reason) {
   return NULL;
 }
 
-/* systemd passes a credential to a service as a file of root with an ACL for the service's user. */
-static gboolean is_private(const char *path, mode_t mode) {
-  guint32 acl[64];
-  const gssize len = getxattr(path, QFS_XATTR_ACCESS_ACL, acl, sizeof acl);
-  if (len > 0 && qfs_acl_is_valid(acl, (gsize)len))
-    return qfs_acl_admits_only(acl, (gsize)len, geteuid());
-  return (mode & (S_IRGRP | S_IWGRP | S_IROTH | S_IWOTH)) == 0;
+/* GnuTLS keeps copies of the keys on the heap, and they pass through stacks and registers, so no part
+ * of the process may be dumped. The filter is for debuggers such as gcore, which root can use on a
+ * process that is not dumpable. It comes first, because only root may write it afterwards. */
+static void forbid_core_dumps(void) {
+  const int filter = open("/proc/self/coredump_filter", O_WRONLY | O_CLOEXEC);
+  if (filter >= 0) {
+    if (write(filter, "0", 1) != 1)
+      g_info("cannot exclude this process's memory from the core dumps of debuggers");
+    close(filter);
+  }
+  prctl(PR_SET_DUMPABLE, 0);
 }
 
 Cipher *cipher_new(const char *path, GError **error) {
@@ -59,13 +63,19 @@ Cipher *cipher_new(const char *path, GError **error) {
       "'head -c 32 /dev/urandom | base64' prints; a passphrase is no key";
   struct stat st;
   if (stat(path, &st) == 0 && !S_ISDIR(st.st_mode)) {
-    if (!is_private(path, st.st_mode))
-      return refuse(error, "other users have access to the file; run 'chmod 600' on it, and "
-                           "change the key if they may have read it");
-    if (st.st_size == KEY_BYTES || st.st_size > KEY_FILE_BYTES_MAX || S_ISBLK(st.st_mode) ||
-        S_ISCHR(st.st_mode))
+    if (S_ISBLK(st.st_mode) || S_ISCHR(st.st_mode))
+      return refuse(error, malformed);
+    const char *advice = secret_file_privacy_advice(path);
+    if (advice != NULL) {
+      g_autofree char *reason = g_strdup_printf(
+          "other users have access to the file; %s, and change the key if they may have read it",
+          advice);
+      return refuse(error, reason);
+    }
+    if (st.st_size == KEY_BYTES || st.st_size > KEY_FILE_BYTES_MAX)
       return refuse(error, malformed);
   }
+  forbid_core_dumps();
   g_autofree char *text = secret_file_read(OPTION, path, error);
   if (text == NULL)
     return NULL;
@@ -85,29 +95,50 @@ void cipher_free(Cipher *cipher) {
   g_free(cipher);
 }
 
+gboolean cipher_check_new_key(const Cipher *cipher, GError **error) {
+  static const guint8 zeros[KEY_BYTES];
+  if (memcmp(cipher->key, zeros, KEY_BYTES) != 0)
+    return TRUE;
+  refuse(error, "the key consists of zeros, so it would protect nothing; create one with "
+                "'head -c 32 /dev/urandom | base64'");
+  return FALSE;
+}
+
 static gnutls_datum_t datum_of(gconstpointer data, gsize size) {
   return (gnutls_datum_t){(guint8 *)data, (guint)size};
 }
 
-/* Fills `out` by HKDF-SHA256 (RFC 5869). */
-static void derive(const Cipher *cipher, const char *uuid, const char *label, guint8 *out,
-                   gsize size) {
+/* Fills `out` by HKDF-SHA256 (RFC 5869). Returns the result of GnuTLS. */
+static int derive(const Cipher *cipher, const char *uuid, const char *label, guint8 *out,
+                  gsize size) {
   guint8 extracted[KEY_BYTES];
   const gnutls_datum_t key = datum_of(cipher->key, KEY_BYTES), salt = datum_of(uuid, strlen(uuid)),
                        middle = datum_of(extracted, sizeof extracted),
                        info = datum_of(label, strlen(label));
-  require(gnutls_hkdf_extract(GNUTLS_MAC_SHA256, &key, &salt, extracted));
-  require(gnutls_hkdf_expand(GNUTLS_MAC_SHA256, &middle, &info, out, size));
+  const int result = gnutls_hkdf_extract(GNUTLS_MAC_SHA256, &key, &salt, extracted);
+  return result < 0 ? result : gnutls_hkdf_expand(GNUTLS_MAC_SHA256, &middle, &info, out, size);
 }
 
-char *cipher_enter_store(Cipher *cipher, const char *uuid) {
+char *cipher_enter_store(Cipher *cipher, const char *uuid, GError **error) {
   guint8 siv_key[2 * KEY_BYTES], check[CHECK_BYTES];
-  derive(cipher, uuid, "quorumfs cipher", siv_key, sizeof siv_key);
-  derive(cipher, uuid, "quorumfs names", cipher->naming_key, sizeof cipher->naming_key);
-  derive(cipher, uuid, "quorumfs check", check, sizeof check);
   const gnutls_datum_t key = datum_of(siv_key, sizeof siv_key);
+  gnutls_aead_cipher_hd_t siv = NULL;
+  int result = derive(cipher, uuid, "quorumfs cipher", siv_key, sizeof siv_key);
+  if (result >= 0)
+    result = derive(cipher, uuid, "quorumfs names", cipher->naming_key, sizeof cipher->naming_key);
+  if (result >= 0)
+    result = derive(cipher, uuid, "quorumfs check", check, sizeof check);
+  if (result >= 0)
+    result = gnutls_aead_cipher_init(&siv, GNUTLS_CIPHER_AES_256_SIV, &key);
+  if (result < 0) {
+    g_autofree char *reason =
+        g_strdup_printf("GnuTLS refuses the cipher AES-256-SIV or its keys, as it does in FIPS "
+                        "mode; mount the store on a host that allows this cipher (%s)",
+                        gnutls_strerror(result));
+    return refuse(error, reason);
+  }
   g_clear_pointer(&cipher->siv, gnutls_aead_cipher_deinit);
-  require(gnutls_aead_cipher_init(&cipher->siv, GNUTLS_CIPHER_AES_256_SIV, &key));
+  cipher->siv = siv;
   g_autofree char *text = g_base64_encode(check, sizeof check);
   return g_strconcat(CIPHER_NAME, text, NULL);
 }

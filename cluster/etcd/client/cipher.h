@@ -20,12 +20,15 @@
 typedef struct Cipher Cipher;
 
 /* Reads the key file at `path`. Returns NULL and sets `error` if the file is malformed, or if other
- * users have access to it. */
+ * users have access to it (secret_file.h). From then on, the process does not dump core. */
 Cipher *cipher_new(const char *path, GError **error);
 void cipher_free(Cipher *cipher); /* Accepts NULL. */
+/* Returns FALSE and sets `error` if the key is unfit for a new store. */
+gboolean cipher_check_new_key(const Cipher *cipher, GError **error);
 /* Derives the keys of the store with this UUID, which replace those of any earlier call. Returns the
- * new text that follows the UUID in the store's format key, and that tells keys apart. */
-char *cipher_enter_store(Cipher *cipher, const char *uuid);
+ * new text that follows the UUID in the store's format key, and that identifies the key. Returns NULL and
+ * sets `error` if GnuTLS refuses the algorithms. */
+char *cipher_enter_store(Cipher *cipher, const char *uuid, GError **error);
 
 /* Returns TRUE if a value of `size` bytes under the etcd key `key` is stored encrypted. `key` lacks the
  * store's prefix. The result is FALSE if `cipher` is NULL. */

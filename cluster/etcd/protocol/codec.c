@@ -4,13 +4,23 @@
 
 #include <string.h>
 
-void etcd_write_number(GByteArray *out, guint64 number) {
-  guint8 bytes[10];
+#define NUMBER_BYTES_MAX 10
+
+static void write_varint(GByteArray *out, guint64 number, guint min_bytes) {
+  guint8 bytes[NUMBER_BYTES_MAX];
   guint n = 0;
-  for (; number >= 0x80; number >>= 7)
+  for (; number >= 0x80 || n + 1 < min_bytes; number >>= 7)
     bytes[n++] = (guint8)(number | 0x80);
   bytes[n++] = (guint8)number;
   g_byte_array_append(out, bytes, n);
+}
+
+void etcd_write_number(GByteArray *out, guint64 number) {
+  write_varint(out, number, 1);
+}
+
+void etcd_write_padded(GByteArray *out, guint64 number) {
+  write_varint(out, number, NUMBER_BYTES_MAX);
 }
 
 static void write_string(GByteArray *out, gconstpointer data, gsize len) {

@@ -18,6 +18,10 @@
 void etcd_write_number(GByteArray *out, guint64 number);
 void etcd_write_bytes(GByteArray *out, GBytes *bytes);
 void etcd_write_text(GByteArray *out, const char *text);
+/* Appends a number in the same ten bytes whatever its size, which etcd_read_number reads like any
+ * other. Use it for every number that derives from a file's content, such as a hash, because
+ * encryption does not hide the length of a value. */
+void etcd_write_padded(GByteArray *out, guint64 number);
 /* Appends the checksum and returns the finished value. Takes ownership of `out`. */
 GBytes *etcd_seal(GByteArray *out);
 

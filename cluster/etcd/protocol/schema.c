@@ -88,17 +88,18 @@ static guint64 digest_of(GBytes *bytes) {
 
 /* The numeric fields of a record, in the order in which they are stored. */
 // clang-format off
-#define NUMBERS(X)                                                                                 \
-  X(kind) X(number) X(timestamp) X(digest) X(object.placement) X(object.unique) X(tail_offset)     \
+#define NUMBERS(X, HASH)                                                                           \
+  X(kind) X(number) X(timestamp) HASH(digest) X(object.placement) X(object.unique) X(tail_offset)  \
   X(attr.mode) X(attr.uid) X(attr.gid) X(attr.nlink) X(attr.rdev) X(attr.size)                     \
   X(attr.atime_ns) X(attr.mtime_ns) X(attr.ctime_ns) X(attr.btime_ns)
 // clang-format on
 #define WRITE(field) etcd_write_number(out, (guint64)record->field);
+#define WRITE_PADDED(field) etcd_write_padded(out, record->field);
 #define READ(field) record->field = etcd_read_number(&in);
 
 GBytes *etcd_record_encode(const QfsRecord *record) {
   GByteArray *out = g_byte_array_sized_new(128);
-  NUMBERS(WRITE)
+  NUMBERS(WRITE, WRITE_PADDED)
   const gsize xattrs_len = qfs_stored_xattrs_size(record);
   guint8 *stored = g_malloc(MAX(xattrs_len, 1));
   qfs_stored_xattrs_write(record, stored);
@@ -107,7 +108,7 @@ GBytes *etcd_record_encode(const QfsRecord *record) {
   etcd_write_bytes(out, record->spans);
   etcd_write_number(out, etcd_has_separate_tail(record));
   if (etcd_has_separate_tail(record))
-    etcd_write_number(out, digest_of(record->tail));
+    etcd_write_padded(out, digest_of(record->tail));
   else
     etcd_write_bytes(out, record->tail);
   return etcd_seal(out);
@@ -118,7 +119,7 @@ QfsRecord *etcd_record_decode(const char *key, GBytes *value, GBytes *tail, gint
   EtcdReader in = etcd_reader(value);
   g_autoptr(QfsRecord) record = qfs_record_new(key);
   record->seq = (guint64)revision;
-  NUMBERS(READ)
+  NUMBERS(READ, READ)
   g_autoptr(GBytes) xattrs = etcd_read_bytes(&in);
   qfs_stored_xattrs_read(record, g_bytes_get_data(xattrs, NULL), g_bytes_get_size(xattrs));
   qfs_set_bytes(&record->spans, etcd_read_bytes(&in));

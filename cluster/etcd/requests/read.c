@@ -28,8 +28,6 @@ static void clear(EtcdCall *call) {
 static gboolean download_chunks(Read *read, guint64 first, guint n) {
   if (!etcd_download_regions(download_of(read), first, first + n - 1, 0))
     return FALSE;
-  if (!read->has_asked)
-    etcd_download_check_holes(read->download, first);
   for (guint i = 0; i < n && !read->has_asked; i++)
     etcd_download_want(read->download, first + i);
   read->has_asked = TRUE;
@@ -96,7 +94,6 @@ static void step_seek(EtcdCall *call) {
     if (!etcd_download_regions(download, request->read.offset / QFS_CHUNK_SIZE,
                                (record->tail_offset - 1) / QFS_CHUNK_SIZE, SEEK_REGIONS))
       return;
-    etcd_download_check_holes(download, request->read.offset / QFS_CHUNK_SIZE);
     if (download->status != QFS_OK || seek_in_chunks(download, request, to_hole)) {
       etcd_call_answer(call, download->status);
       return;

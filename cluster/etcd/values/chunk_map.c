@@ -18,6 +18,11 @@ EtcdKey etcd_region_key(QfsObjectId object, guint64 number) {
   return etcd_key(etcd_object_table(ETCD_REGIONS, object).text, number);
 }
 
+static void write_blob_id(GByteArray *out, QfsObjectId blob) {
+  etcd_write_number(out, blob.placement);
+  etcd_write_padded(out, blob.unique); /* It is a hash of the content (upload.c). */
+}
+
 GBytes *etcd_region_encode(const EtcdRegion *region) {
   g_autoptr(GByteArray) out = g_byte_array_new();
   for (guint first = 0, n; first < ETCD_REGION_CHUNKS; first += n) {
@@ -25,10 +30,13 @@ GBytes *etcd_region_encode(const EtcdRegion *region) {
     for (n = 1; first + n < ETCD_REGION_CHUNKS; n++)
       if (run[n].length != run->length || !etcd_place_is_next(&run[n - 1], &run[n]))
         break;
-    const guint64 fields[] = {first,       n,          run->blob.placement, run->blob.unique,
-                              run->offset, run->length};
-    for (guint i = 0; run->length > 0 && i < G_N_ELEMENTS(fields); i++)
-      etcd_write_number(out, fields[i]);
+    if (run->length == 0)
+      continue;
+    etcd_write_number(out, first);
+    etcd_write_number(out, n);
+    write_blob_id(out, run->blob);
+    etcd_write_number(out, run->offset);
+    etcd_write_number(out, run->length);
   }
   return out->len > 0 ? etcd_seal(g_steal_pointer(&out)) : NULL;
 }
@@ -67,16 +75,14 @@ void etcd_blob_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRe
     if (region->place[i].length == 0 || uses(region, i, blob) ||
         (kept != NULL && uses(kept, ETCD_REGION_CHUNKS, blob)))
       continue;
-    etcd_write_number(list, blob.placement);
-    etcd_write_number(list, blob.unique);
+    write_blob_id(list, blob);
     etcd_write_number(list, region->number);
   }
 }
 
 GBytes *etcd_blob_list_of(const char *name) {
   GByteArray *list = g_byte_array_new();
-  etcd_write_number(list, etcd_key_number("", name, 0));
-  etcd_write_number(list, etcd_key_number("", name, 1));
+  write_blob_id(list, etcd_key_object("", name));
   etcd_write_number(list, etcd_key_number("", name, 4));
   return etcd_seal(list);
 }

@@ -16,6 +16,7 @@
 
 #include "cluster/etcd/session/cache.h"
 #include "cluster/etcd/values/blobs.h"
+#include "cluster/layout.h"
 #include "cluster/status.h"
 
 typedef struct {
@@ -32,7 +33,8 @@ typedef struct {
   GArray *reads;
   EtcdFuture *regions_future, *object_future;
   gboolean reads_old_revision;
-  char *missing; /* Name of a blob that was not found, or NULL. */
+  guint64 next_checked; /* The chunk at which etcd_download_check_kept continues. */
+  char *missing;        /* Name of a blob that was not found, or NULL. */
 } EtcdDownload;
 
 /* Creates a download of the version `record`, and takes a reference to the record. `io` and
@@ -41,11 +43,14 @@ EtcdDownload *etcd_download_new(EtcdIo *io, EtcdCache *cache, const QfsRecord *r
 void etcd_download_free(EtcdDownload *download);
 
 /* Loads the regions of the chunk map that cover the chunks `first` to `last`, and returns TRUE
- * when finished. If `limit` is not 0, it loads at most that many regions that contain data. */
+ * when finished. If `limit` is not 0, it loads at most that many regions that contain data. The
+ * download fails if those regions have more holes than the whole value, because etcd has then lost one. */
 gboolean etcd_download_regions(EtcdDownload *download, guint64 first, guint64 last, guint limit);
-/* Fails the download if the regions that were loaded from chunk `first` on have more holes than the
- * whole value. A region that etcd has lost would otherwise be read as zeros. */
-void etcd_download_check_holes(EtcdDownload *download, guint64 first);
+/* Looks for a lost region in the parts of the chunk map that the change `plan` keeps without loading
+ * them. It loads the last region if the change touches no existing chunk, and every region whose loss
+ * new holes would hide from etcd_download_regions. The plan's chunks must have been counted, and the
+ * download must serve no other purpose. Returns TRUE when finished. */
+gboolean etcd_download_check_kept(EtcdDownload *download, const QfsLayout *plan);
 /* Returns region `number` of the chunk map, or NULL if that region was not loaded or does not
  * exist in etcd. */
 const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 number);

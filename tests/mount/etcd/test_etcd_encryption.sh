@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: with encryption_key_file=, no value reaches etcd or the bucket in plain text, a wrong key changes nothing, and a
-# changed or moved value gives EIO. test_etcd_format.sh opens a stored sample.
+# changed or moved value gives EIO. test_etcd_format.sh opens a stored sample, and test_etcd_key_files.sh tests the
+# permissions of the key file.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 unset S3_SERVER ENCRYPTED
@@ -14,14 +15,8 @@ revision() { etcd_ctl get none -w json | jq .header.revision; }
 key_is_refused() { mount_is_refused "$(etcd_options),encryption_key_file=$1" "${@:2}"; } # FILE PART NAME
 before=$(revision)
 key_is_refused "$work/absent" "No such file" "a missing key file is refused"
-key_is_refused /dev/zero "other users have access" "so is an endless one"
-for mode in 640 604 602; do
-  install -m $mode "$work/key" "$work/bad"
-  key_is_refused "$work/bad" "chmod 600" "a key file with mode $mode is refused"
-done
-chmod 600 "$work/bad" && setfacl -m "u:$(($(id -u) + 1)):r" "$work/bad" || exit 1
-key_is_refused "$work/bad" "chmod 600" "so is one whose ACL admits another user"
-setfacl -b "$work/bad"
+key_is_refused /dev/zero "32 random bytes in base64" "so is an endless one"
+install -m 600 "$work/key" "$work/bad" || exit 1
 for text in '' swordfish "$(cut -c2- "$work/key")" "$(cat "$work/key" "$work/key")"; do
   printf %s "$text" >"$work/bad"
   key_is_refused "$work/bad" "32 random bytes in base64" "a key file of ${#text} characters is refused"
@@ -54,6 +49,18 @@ decrypt() {
 for file in dir/small tail large two; do
   passes "a reader that follows format.md gets the file $file" cmp <(decrypt $file) "$work/a/$file"
 done
+
+# Writes the last byte of a file, and prints the length of the head, which describes that commit to other hosts.
+head_after() { # BYTE
+  local written
+  printf %b "$1" | dd of="$work/inline/tail" bs=1 seek=1999 conv=notrunc status=none &&
+    written=$(etcd_ctl get /inline/fs/e/1/tail -w json | jq '.kvs[0].mod_revision') &&
+    etcd_ctl get --rev "$written" /inline/fs/h/last --print-value-only | wc -c
+}
+# A counter in the head may gain a byte between any two commits.
+first=$(head_after '\001') && high=$(head_after '\377') && last=$(head_after '\001') || exit 1
+has " $first $last " " $high " "the length of a commit does not depend on the written byte"
+is "$(host_status a '.warning // "" | contains("stale")')" false "a single member causes no warning of stale reads"
 
 printf '\xef\xbb\xbf%s\r\n' "$(<"$work/key")" >"$work/bad"
 mount_host b "encryption_key_file=$work/bad" || exit 1

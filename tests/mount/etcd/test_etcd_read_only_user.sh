@@ -32,6 +32,10 @@ passes "a read-only mount whose user may write still takes locks" flock -s "$wor
 has "$("$QUORUMFS" status "$work/web")" "etcd lets this host only read" "status names its access"
 is "$(host_status web '[.health, .read_only_user] | join(" ")') $(host_status trusted .read_only_user)" \
   "$(host_status a .health) true false" "it is as healthy as a writer"
+is "$(host_status web '.warning // "" | contains("CVE-2026-73499")')" \
+  "$(host_status web '[.members[].version | values][0] | split(".") | map(tonumber) |
+     . < [3, 5, 33] or (. >= [3, 6] and . < [3, 6, 14]) or . == [3, 7, 0]')" \
+  "status warns if etcd lets it watch keys beyond its grant"
 
 "$QUORUMFS" watch "$work/web/app" >"$work/events" &
 watcher=$!

@@ -2,6 +2,7 @@
  * of file locks. */
 #include "cluster/etcd/coherence/lock_list.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/protocol/known_bugs.h"
 #include "cluster/etcd/values/chunk_map.h"
 
 #include <string.h>
@@ -76,6 +77,54 @@ static void test_regions(void) {
     g_autoptr(GBytes) value = etcd_region_encode(&region);
     g_autofree EtcdRegion *again = etcd_region_decode(3, value);
     g_assert_cmpmem(again, sizeof *again, &region, sizeof region);
+  }
+}
+
+/* Encryption does not hide lengths, so they must not depend on a hash of the content. */
+static void test_lengths_reveal_no_hash(void) {
+  g_autoptr(QfsRecord) record = draw_record(300);
+  gsize first_length = 0;
+  for (guint bits = 0; bits < 64; bits++) {
+    const guint64 hash = G_MAXUINT64 >> bits;
+    record->digest = hash;
+    qfs_set_bytes(&record->tail, g_bytes_new_take(g_strnfill(300, (char)('0' + bits)), 300));
+    const EtcdRegion region = {.place = {{{5, hash}, 0, 100}}};
+    g_autoptr(GByteArray) garbage = g_byte_array_new();
+    etcd_blob_list_add(garbage, &region, NULL);
+    g_autoptr(GBytes) value = etcd_record_encode(record), map = etcd_region_encode(&region);
+    g_autoptr(GBytes) list =
+        etcd_blob_list_of(etcd_blob_name(region.place[0].blob, record->object, 0).text);
+    const gsize length =
+        g_bytes_get_size(value) + g_bytes_get_size(map) + garbage->len + g_bytes_get_size(list);
+    if (bits == 0)
+      first_length = length;
+    g_assert_cmpuint(length, ==, first_length);
+    g_autoptr(QfsRecord) again = etcd_record_decode("7/k", value, record->tail, 1, NULL);
+    g_assert_cmpuint(again->digest, ==, hash);
+  }
+}
+
+static void test_known_bugs(void) {
+  static const struct {
+    const char *version;
+    gboolean has_early_bugs, has_open_watches;
+  } releases[] = {
+      {"3.3.27", TRUE, TRUE},   {"3.4.41", TRUE, TRUE},   {"3.4.42", FALSE, TRUE},
+      {"3.5.27", TRUE, TRUE},   {"3.5.28", FALSE, TRUE},  {"3.5.32", FALSE, TRUE},
+      {"3.5.33", FALSE, FALSE}, {"3.6.8", TRUE, TRUE},    {"3.6.9", FALSE, TRUE},
+      {"3.6.13", FALSE, TRUE},  {"3.6.14", FALSE, FALSE}, {"3.7.0", FALSE, TRUE},
+      {"3.7.1", FALSE, FALSE},  {"3.8.0", FALSE, FALSE},  {"4.0.0", FALSE, FALSE},
+      {"", FALSE, FALSE},       {NULL, FALSE, FALSE},
+  };
+  for (guint i = 0; i < G_N_ELEMENTS(releases); i++) {
+    const char *version = releases[i].version;
+    const gboolean has_early_bugs = releases[i].has_early_bugs;
+    g_assert_cmpint(etcd_has_bug(ETCD_BUG_STALE_READS, version, 3), ==, has_early_bugs);
+    g_assert_cmpint(etcd_has_bug(ETCD_BUG_STALE_READS, version, 0), ==, has_early_bugs);
+    g_assert_false(etcd_has_bug(ETCD_BUG_STALE_READS, version, 1));
+    g_assert_cmpint(etcd_has_bug(ETCD_BUG_NESTED_WRITES, version, 1), ==, has_early_bugs);
+    g_assert_cmpint(etcd_has_bug(ETCD_BUG_OPEN_WATCHES, version, 1), ==,
+                    releases[i].has_open_watches);
   }
 }
 
@@ -156,6 +205,8 @@ int main(int argc, char **argv) {
   g_test_add_func("/etcd-formats/records", test_records);
   g_test_add_func("/etcd-formats/regions", test_regions);
   g_test_add_func("/etcd-formats/decoders-survive-random-data", test_decoders_survive_random_data);
+  g_test_add_func("/etcd-formats/lengths-reveal-no-hash", test_lengths_reveal_no_hash);
+  g_test_add_func("/etcd-formats/known-bugs", test_known_bugs);
   g_test_add_func("/etcd-formats/locks", test_locks);
   return g_test_run();
 }
