@@ -1,0 +1,141 @@
+"""The ways to copy a directory or the whole store. A copy must equal its source."""
+
+import os
+import shutil
+import time
+
+from pairs.changes import check_previous
+from pairs.refusals import has_foreign_link, has_succeeded
+from pairs.steps import NAMES, step
+from pairs.trees import CONTENT, EXACT, describe, expiring, files, hard_linked, kind_of, moved, overlap, part, public
+from pairs.trees import require_same, without
+from pairs.world import ROOT, acting_as, wait_until
+from verdict import require
+
+TAR = 'mkdir "$2" && tar --xattrs -cC "$1" . | tar --xattrs --xattrs-include="*" -xC "$2"'
+
+
+# ---- A directory ----
+
+
+def run_clone(world, way, source, target, user):
+    if way == "cp":
+        return world.run_program("cp", "-a", source, target, user=user)
+    if way == "tar":
+        return world.run_program("bash", "-o", "pipefail", "-c", TAR, "tar", source, target, user=user)
+    if way == "apply":
+        return world.run("apply", "--force", "--from", source, target, user=user)
+    listing = world.run("get", "--recursive", source, user=user)
+    if listing.status != 0:
+        return listing
+    flags = ["--timestamps=keep"] if way == "keep" else []
+    return world.run("import", *flags, target, given=listing.output, user=user)
+
+
+def may_copy(world, user, source, target):
+    """Returns whether the permissions allow the copy."""
+    if user == ROOT:
+        return True
+    top = world.new_plain()
+    try:
+        with acting_as(user):
+            shutil.copytree(top / source, top / target, symlinks=True, copy_function=shutil.copyfile)
+    except OSError:
+        return False
+    return True
+
+
+def reasons_to_refuse_apply(world, source, target):
+    """`source` and `target` are trees, with the names that they have in the target."""
+    permanent = [file for file in source.values() if not file.expires]
+    return {
+        "empty-source": len(permanent) <= 1,
+        "expiring-key": expiring(target),
+        "wrong-type": expiring(target),
+        "hard-link": any(file.inode in world.once_linked for file in target.values()),
+    }
+
+
+def superseded(world, copy):
+    """Returns the missing names of a copy with timestamps that have later tombstones. No other name may be missing."""
+    names = []
+    for name in sorted(files(copy).keys() - world.tree().keys()):
+        file = copy[name]
+        if file.kind == "symlink":  # Its timestamp cannot be read.
+            names.append(name)
+            continue
+        result = world.run("put", "--timestamp", int(file.timestamp), world.top / name, "-", given=file.text)
+        if result.json().get("outcome") == "superseded":
+            names.append(name)
+    return names
+
+
+def draw_directories(draw):
+    unused = [name for name in NAMES if name not in draw.world.before]
+    return draw.name("directory"), draw.one("d", "e", "g", *unused)
+
+
+@step("import", "keep", "cp", "tar", "apply", arguments=draw_directories)
+def clone(world, way, source, target):
+    """Copies a directory to a new name. `apply` may also replace a directory, which root then does."""
+    tree = world.before
+    replaces = way == "apply" and kind_of(tree, target) == "directory"
+    has_directories = kind_of(tree, source) == kind_of(tree, os.path.dirname(target)) == "directory"
+    if not has_directories or overlap(source, target) or (target in tree and not replaces):
+        return
+    user = ROOT if replaces else world.user
+    copy = moved(tree, source, target)
+    if way in ("cp", "tar"):  # These know nothing of inner mounts, and have no reasons.
+        result = run_clone(world, way, world.top / source, world.top / target, user)
+    else:
+        with world.hindered():
+            result = run_clone(world, way, world.top / source, world.top / target, user)
+
+    reasons = {"later-deletion": way == "keep", "untrusted-link": has_foreign_link(world, user)}
+    if way == "apply":
+        reasons |= reasons_to_refuse_apply(world, copy, part(tree, target))
+    is_possible = may_copy(world, user, source, target)
+    if not has_succeeded(world, result, reasons, is_possible, is_atomic=False) or not files(copy):
+        return
+    require(is_possible, f"{world.label} does what a system call refuses")
+    found, expected, ignored = world.tree(), without(tree, target) | copy, []
+    if way == "apply":
+        ignored = expiring(copy, part(tree, target))
+    elif way == "keep":
+        ignored = superseded(world, copy)
+    require_same(f"the tree after {world.label}", found, expected, (*CONTENT, "expires"), ignored)
+    require(replaces or public(found) <= public(expected), f"{world.label} publishes a value")
+    if replaces:
+        check_previous(world)
+
+
+# ---- The store ----
+
+
+def write_later(world, path):
+    """Writes a value in a later millisecond than any before, which is how two stores order their changes."""
+    wait_until(time.time() + 0.002)
+    return world.write(path)
+
+
+def check_merge(world, name):
+    """Changes the key in both stores. The later change must win."""
+    mirrored = world.mirror / "top" / name
+    write_later(world, world.top / name)
+    later = write_later(world, mirrored)
+    result = world.run("copy", "--merge", world.root, world.mirror)
+    if has_succeeded(world, result, is_atomic=False):
+        require(mirrored.read_text() == later, "the earlier change wins a merge", name)
+    write_later(world, world.top / name)  # The next copy finds no change of the mirror's own.
+
+
+@step(arguments=lambda draw: [draw.one("", "", draw.name("file"))])
+def copy(world, name):
+    """Updates a mirror of the store. If `name` is a file, both stores then change it."""
+    if not world.mirror:
+        (mount,) = world.mount_new_store(f"mirror{next(world.serial)}")
+        world.mirror = mount.path
+    has_succeeded(world, world.run("copy", world.root, world.mirror))
+    require_same("the mirror", describe(world.mirror / "top"), world.before, EXACT)
+    if kind_of(world.before, name) == "file" and name not in hard_linked(world.before):
+        check_merge(world, name)

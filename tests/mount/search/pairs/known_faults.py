@@ -1,0 +1,62 @@
+"""The faults of the product that the search tolerates until they are fixed. The fix deletes its row."""
+
+import collections
+import re
+
+from pairs.trees import hard_linked
+
+# `kind` is a pattern for the whole kind of the Fault, and `applies` narrows it down, given the World.
+KnownFault = collections.namedtuple("KnownFault", "description kind applies removed_by")
+
+KNOWN_FAULTS = [
+    KnownFault(
+        "exchanged files share a timestamp",
+        "(call swap|restore restore) gives one timestamp to two values",
+        lambda world: world.label == "call swap" or world.result.json().get("renamed"),
+        removed_by="choosing a second timestamp for RENAME_EXCHANGE",
+    ),
+    KnownFault(
+        "a file that is renamed over a hard link shares its timestamp with the other names of that link",
+        "(call (edit|rename)|restore restore) gives one timestamp to two values",
+        lambda world: hard_linked(world.before),
+        removed_by="choosing a second timestamp for the file that loses a name",
+    ),
+    KnownFault(
+        "restore copies the untouched name of a hard link",
+        "restore restore replaces an untouched file",
+        lambda world: hard_linked(world.restored.tree),
+        removed_by="linking the missing names to the untouched one",
+    ),
+    KnownFault(
+        "restore exits with 0 although an expiring key has kept a file from moving back",
+        "restore succeeds without a permanent file",
+        lambda world: True,
+        removed_by="exiting with 1 if `kept` is not empty",
+    ),
+    KnownFault(
+        "at/TIME shows an older snapshot for a time between two snapshots",
+        "read_past view (has|lacks) .*",
+        lambda world: world.restored.is_time and world.view_of(world.restored).parent.is_symlink(),
+        removed_by="letting at/TIME exist only if the store can prove that state",
+    ),
+    KnownFault(
+        "copy lets the earlier change win after kill -9",
+        "the earlier change wins a merge",
+        lambda world: world.was_killed,
+        removed_by="failing for a name that both stores changed while a clock was ahead",
+    ),
+    KnownFault(
+        "apply conflicts with itself when it removes several hard links of a file",
+        "(clone|restore) apply fails without a reason",
+        lambda world: world.result.errors[0].get("code") == "conflict" and hard_linked(world.before),
+        removed_by="letting apply remove hard links without a condition that its own removals break",
+    ),
+]
+
+
+def find(world, fault):
+    """Returns the row that covers the fault, or None."""
+    for known in KNOWN_FAULTS:
+        if re.fullmatch(known.kind, fault.kind) and known.applies(world):
+            return known
+    return None

@@ -1,0 +1,89 @@
+"""The ways to read a tree, which must agree with system calls."""
+
+import contextlib
+import json
+import os
+
+from harness import ETCD_OPTIONS
+from pairs.refusals import has_succeeded
+from pairs.steps import step
+from pairs.trees import ATTRIBUTES, CONTENT, EXACT, File, Text, describe, require_same
+from pairs.world import acting_as, mounted
+from verdict import require
+
+LISTED = (*CONTENT, "expires")
+
+
+def tree_of(entries):
+    tree = {}
+    for entry in entries:
+        text = Text(entry["value"]) if "value" in entry else None
+        tree[entry["key"]] = File(kind=entry.get("type", "file"), text=text, expires="expires" in entry)
+    return tree
+
+
+def printed_tree(result):
+    return tree_of(map(json.loads, result.output.splitlines()))
+
+
+def unreadable_names(world):
+    rights = {"file": os.R_OK, "directory": os.R_OK | os.X_OK}
+    with acting_as(world.user):
+        return [
+            name
+            for name, file in world.before.items()
+            if file.kind in rights and not os.access(world.top / name, rights[file.kind], effective_ids=True)
+        ]
+
+
+@step("get", "read-only", "session")
+def read(world, way):
+    """Reads the current tree. A user gets exactly the values that system calls give to that user."""
+    if way == "session":
+        result = world.ask_session({"get": ".", "recursive": True}, world.user)
+        found = tree_of(result.json().get("entries", []))
+    else:
+        with mounted("--bind", "-o", "ro", world.root, world.root) if way == "read-only" else contextlib.nullcontext():
+            result = world.run("get", "--recursive", world.top, user=world.user)
+        found = printed_tree(result)
+    hidden = unreadable_names(world)
+    leaked = [name for name in hidden if found.get(name, File()).kind == "file"]
+    require(not leaked, f"{world.label} shows a value without permission", leaked)
+    if has_succeeded(world, result, is_possible=not hidden):
+        require_same(world.label, found, world.before, LISTED)
+
+
+def check_get(world, mark):
+    result = world.run("get", "--recursive", "--at", mark.at, world.top)
+    if has_succeeded(world, result, {"several-versions": mark.is_time, "no-version": mark.is_time}):
+        require_same(world.label, printed_tree(result), mark.tree, LISTED)
+
+
+def check_view(world, mark):
+    """The directory of a time may be absent, but it must not show another state."""
+    view = world.view_of(mark)
+    if not mark.is_time or view.parent.exists():
+        require_same(world.label, describe(view) if view.exists() else {}, mark.tree, EXACT)
+
+
+def check_diff(world, mark):
+    """Every name that `diff` does not list is unchanged."""
+    result = world.run("diff", mark.at, "--", world.top)
+    if has_succeeded(world, result):
+        paths = [change.get(member) for change in result.json()["changes"] for member in ("path", "old_path")]
+        listed = {os.path.relpath(path, world.top) for path in paths if path} - {"."}
+        require_same(world.label, world.before, mark.tree, ATTRIBUTES, listed)
+
+
+@step("get", "view", "diff", arguments=lambda draw: [draw.mark()])
+def read_past(world, way, number):
+    mark = world.mark(number)
+    if not mark:
+        return
+    world.restored = mark
+    if way == "view":
+        check_view(world, mark)
+    elif way == "get" and not ETCD_OPTIONS:  # With many keys, --at needs the embedded engine.
+        check_get(world, mark)
+    elif way == "diff" and not mark.is_time:  # For a time, it takes the snapshot before.
+        check_diff(world, mark)
