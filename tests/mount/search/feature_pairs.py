@@ -28,9 +28,9 @@ def choose_menu(draw):
     """
     system_calls = [(STEPS["call"], way) for way in calls.CALLS]
     others = [(step, None) for name, step in STEPS.items() if step.is_drawn and name != "call"]
-    menu = draw.chance.sample(system_calls, 4) + draw.chance.sample(others, 5)
+    menu = draw.chance.sample(system_calls, 4) + draw.chance.sample(others, 3)
     menu.append((STEPS["call"], draw.one("rename", "swap", "link", "symlink", "remove")))
-    menu.append((STEPS[draw.one("change", "restore")], None))
+    menu += [(STEPS[name], None) for name in draw.chance.sample(["change", "clone", "restore"], 2)]
     return menu
 
 
@@ -46,13 +46,13 @@ class Pairs(Trial):
         draw = Draw(chance, self.world)
         menu = choose_menu(draw)
         yield "begin", draw.one(*(way for way in STEPS["begin"].ways if way not in WITHOUT))
-        # Large values and the second user stay until a later step of the menu changes them.
-        for name in "use_values", "become":
-            if chance.random() < 0.25:
-                yield STEPS[name].draw(draw)
+        settings = [STEPS[name] for name in ("become", "use_values", "hinder") if chance.random() < 0.35]
         for number in range(LENGTH):
             if number == 3:
                 yield "mark", "name"
+            for setting in settings:
+                if chance.random() < 0.3:
+                    yield setting.draw(draw)
             step, way = draw.one(*menu)
             yield step.draw(draw, way)
             if ETCD_OPTIONS and chance.random() < 0.3:
@@ -74,8 +74,10 @@ class Pairs(Trial):
         world.end_step(arguments)
 
     def finish(self):
+        # Whether a time can be restored depends on the automatic snapshots, so no random step follows that.
+        self.perform("restore", "time", 0, "")
         self.perform("restore", "restore", -1, "")
 
 
 if __name__ == "__main__":
-    search(Pairs, "each command is right together with each feature", histories=8 if ETCD_OPTIONS else 64, jobs=2)
+    search(Pairs, "each command is right together with each feature", histories=4 if ETCD_OPTIONS else 64, jobs=2)

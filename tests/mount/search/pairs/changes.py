@@ -79,7 +79,9 @@ def check_tombstone(world, key, timestamp):
 
 
 def draw_arguments(draw):
-    return draw.one(*OPTIONS), draw.one("clock", "timestamp"), *draw.two_names("file")
+    first, second = draw.two_names("file")
+    second = draw.one(second, second, "g/h/a")  # Its parents are usually missing.
+    return draw.one(*OPTIONS, "delete"), draw.one("clock", "timestamp"), *draw.chance.sample([first, second], 2)
 
 
 @step("put", "txn", "import", "session", arguments=draw_arguments)
@@ -110,4 +112,5 @@ def change(world, way, option, timing, *keys):
         # The store may keep a tombstone without its missing parents.
         require_same(f"the tree after {world.label}", files(world.tree()), files(describe(top)), PLAIN)
         if timestamp:
-            check_tombstone(world, keys[0], timestamp)
+            for key in keys:
+                check_tombstone(world, key, timestamp)

@@ -43,20 +43,20 @@ def begin(world, way):
     world.seen = None
 
 
-@step("second", "second", "root")
+@step("second", "second", "root", is_drawn=False)
 def become(world, way):
     """Selects the user for system calls and for the commands that every user may run."""
     world.user = ROOT if way == "root" else SECOND_USER
     world.seen = world.before
 
 
-@step("small", "large", "large", "large", "huge")
+@step(*["small"] * 4, *["large"] * 5, "huge", is_drawn=False)
 def use_values(world, way):
     world.value_repeats = REPEATS[way]
     world.seen = world.before
 
 
-@step("bind", "cover", "open", arguments=lambda draw: [draw.name()])
+@step("bind", "cover", "open", arguments=lambda draw: [draw.name()], is_drawn=False)
 def hinder(world, way, name):
     """During the next command, the name is mounted read-only, covered by another filesystem, or open for writing."""
     world.obstacle = way, name

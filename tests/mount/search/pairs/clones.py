@@ -7,8 +7,8 @@ import time
 from pairs.changes import check_previous
 from pairs.refusals import has_foreign_link, has_succeeded
 from pairs.steps import NAMES, step
-from pairs.trees import CONTENT, EXACT, describe, expiring, files, hard_linked, kind_of, moved, overlap, part, public
-from pairs.trees import require_same, without
+from pairs.trees import CONTENT, EXACT, below, describe, expiring, files, hard_linked, is_direct, kind_of, moved
+from pairs.trees import overlap, part, public, require_same, without
 from pairs.world import ROOT, acting_as, wait_until
 from verdict import require
 
@@ -46,10 +46,9 @@ def may_copy(world, user, source, target):
 
 
 def reasons_to_refuse_apply(world, source, target):
-    """`source` and `target` are trees, with the names that they have in the target."""
-    permanent = [file for file in source.values() if not file.expires]
+    """`source` and `target` are the trees below the two directories."""
     return {
-        "empty-source": len(permanent) <= 1,
+        "empty-source": all(file.expires for file in source.values()),
         "expiring-key": expiring(target),
         "wrong-type": expiring(target),
         "hard-link": any(file.inode in world.once_linked for file in target.values()),
@@ -71,8 +70,11 @@ def superseded(world, copy):
 
 
 def draw_directories(draw):
-    unused = [name for name in NAMES if name not in draw.world.before]
-    return draw.name("directory"), draw.one("d", "e", "g", *unused)
+    tree = draw.world.before
+    directories = [name for name in tree if kind_of(tree, name) == "directory"]
+    unused = [name for name in [*NAMES, "g"] if name not in tree and is_direct(tree, name)]
+    reused = [name for name in unused if draw.world.replacements[name]]
+    return draw.one(*directories or NAMES), draw.one(*draw.one(directories, unused, unused, reused or unused) or NAMES)
 
 
 @step("import", "keep", "cp", "tar", "apply", arguments=draw_directories)
@@ -93,7 +95,7 @@ def clone(world, way, source, target):
 
     reasons = {"later-deletion": way == "keep", "untrusted-link": has_foreign_link(world, user)}
     if way == "apply":
-        reasons |= reasons_to_refuse_apply(world, copy, part(tree, target))
+        reasons |= reasons_to_refuse_apply(world, below(tree, source), below(tree, target))
     is_possible = may_copy(world, user, source, target)
     if not has_succeeded(world, result, reasons, is_possible, is_atomic=False) or not files(copy):
         return

@@ -11,20 +11,20 @@ KnownFault = collections.namedtuple("KnownFault", "description kind applies remo
 KNOWN_FAULTS = [
     KnownFault(
         "exchanged files share a timestamp",
-        "(call swap|restore restore) gives one timestamp to two values",
+        "(call swap|restore (restore|time)) gives one timestamp to two values",
         lambda world: world.label == "call swap" or world.result.json().get("renamed"),
         removed_by="choosing a second timestamp for RENAME_EXCHANGE",
     ),
     KnownFault(
         "a file that is renamed over a hard link shares its timestamp with the other names of that link",
-        "(call (edit|rename)|restore restore) gives one timestamp to two values",
+        "(call (edit|rename)|restore (restore|time)) gives one timestamp to two values",
         lambda world: hard_linked(world.before),
         removed_by="choosing a second timestamp for the file that loses a name",
     ),
     KnownFault(
         "restore copies the untouched name of a hard link",
-        "restore restore replaces an untouched file",
-        lambda world: hard_linked(world.restored.tree),
+        "restore (restore|time) replaces an untouched file",
+        lambda world: hard_linked(world.used_mark.tree),
         removed_by="linking the missing names to the untouched one",
     ),
     KnownFault(
@@ -36,7 +36,7 @@ KNOWN_FAULTS = [
     KnownFault(
         "at/TIME shows an older snapshot for a time between two snapshots",
         "read_past view (has|lacks) .*",
-        lambda world: world.restored.is_time and world.view_of(world.restored).parent.is_symlink(),
+        lambda world: world.used_mark.is_time and world.view_of(world.used_mark).parent.is_symlink(),
         removed_by="letting at/TIME exist only if the store can prove that state",
     ),
     KnownFault(

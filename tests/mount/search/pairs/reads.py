@@ -80,7 +80,7 @@ def read_past(world, way, number):
     mark = world.mark(number)
     if not mark:
         return
-    world.restored = mark
+    world.used_mark = mark
     if way == "view":
         check_view(world, mark)
     elif way == "get" and not ETCD_OPTIONS:  # With many keys, --at needs the embedded engine.

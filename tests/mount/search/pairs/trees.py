@@ -91,6 +91,10 @@ def part(tree, top):
     return {name: file for name, file in tree.items() if is_within(name, top)}
 
 
+def below(tree, top):
+    return {name: file for name, file in part(tree, top).items() if name != top}
+
+
 def without(tree, top):
     return {name: file for name, file in tree.items() if not is_within(name, top)}
 

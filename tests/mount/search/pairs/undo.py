@@ -87,27 +87,28 @@ def reasons_to_refuse_restore(world, mark, top):
 
 @step("restore", "restore", "apply", arguments=lambda draw: [draw.mark(), draw.one("", draw.name())])
 def restore(world, way, number, top):
-    """Returns `top` to a mark. `apply` does that for the whole tree, from the mark's directory."""
-    mark, now = world.mark(number), world.before
+    """Returns `top` to a mark. `apply` does that for the whole tree, from the mark's directory.
+
+    The way "time", which only ends a history, is `restore` with a mark that is a time.
+    """
+    mark, now = world.mark(number, is_time=way == "time"), world.before
     if not mark or not mark.tree or not kind_of(mark.tree, top) or not is_direct(now, top):
         return
-    if way == "restore":
+    if way != "apply":
         words = "restore", "--at", mark.at, world.top / top
         reasons = reasons_to_refuse_restore(world, mark, top)
-    elif not top and not mark.is_time:
+    elif not top:
         words = "apply", "--force", "--from", world.view_of(mark), world.top
-        reasons = reasons_to_refuse_apply(
-            world, {"": mark.tree[min(mark.tree)]._replace(expires=False)} | mark.tree, now
-        )
+        reasons = reasons_to_refuse_apply(world, mark.tree, now)
     else:
         return
-    world.restored = mark
+    world.used_mark = mark
 
     plan = world.run(*words, "--dry-run").json()
     require_same("the tree after a dry run", world.tree(), now, EXACT)
     with world.hindered():
         result = world.run(*words)
-    if way == "restore":  # `apply` keeps the modes of existing keys.
+    if way != "apply":  # `apply` keeps the modes of existing keys.
         require(public(world.tree()) <= public(now) | public(mark.tree), "restore publishes a value")
     if not has_succeeded(world, result, reasons, is_atomic=way == "apply"):
         return
@@ -161,9 +162,8 @@ def undelete(world, top):
 @step(arguments=lambda draw: [draw.mark(), draw.one("", draw.name())])
 def undelete_at(world, number, top):
     """Adds the files of a snapshot that are missing at or below `top`."""
-    mark, now = world.mark(number), world.before
-    is_snapshot = mark and not mark.is_time and not ETCD_OPTIONS
-    if not is_snapshot or not kind_of(mark.tree, top) or not is_direct(now, top):
+    mark, now = world.mark(number, is_time=False), world.before
+    if ETCD_OPTIONS or not mark or not kind_of(mark.tree, top) or not is_direct(now, top):
         return
     old = part(mark.tree, top)
     missing = {name: file for name, file in old.items() if name not in now}

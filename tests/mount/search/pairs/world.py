@@ -96,7 +96,7 @@ class World:
         self.seen = None  # The tree now, unless it may have changed since it was read.
         self.result = None  # Of its last command.
         self.mounted_on = None  # The name on which something was mounted during a command.
-        self.restored = None  # The Mark to which it returns.
+        self.used_mark = None  # The Mark that it restores or reads.
 
         # What earlier steps have done.
         self.marks = []  # The newest comes first.
@@ -139,7 +139,7 @@ class World:
 
     def begin_step(self, label):
         self.label = label
-        self.seen = self.result = self.mounted_on = self.restored = None
+        self.seen = self.result = self.mounted_on = self.used_mark = None
 
     def tree(self):
         """Returns the current tree."""
@@ -166,8 +166,10 @@ class World:
         self.seen = None
         return value
 
-    def mark(self, number):
-        return self.marks[number % len(self.marks)] if self.marks else None
+    def mark(self, number, is_time=None):
+        """Returns one of the marks, or None. `is_time` selects one kind of them."""
+        marks = [mark for mark in self.marks if is_time in (None, mark.is_time)]
+        return marks[number % len(marks)] if marks else None
 
     def view_of(self, mark):
         """Returns the directory that shows `top` at the mark."""
