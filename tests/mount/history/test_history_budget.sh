@@ -113,8 +113,8 @@ passes "history makes way when another program leaves less than a tenth of the d
 passes "the oldest automatic snapshot is deleted for that" not exists "$first"
 passes "no more automatic snapshots are deleted than necessary" exists "$second"
 passes "the log says that the disk was the reason" \
-  grep -q "history shortened to leave a tenth of the disk free" "$work/log"
-is_suspended() { "$QUORUMFS" status "$mnt" | grep -q "^history  *suspended to leave a tenth of the disk free"; }
+  grep -q "history shortened to leave space on the disk" "$work/log"
+is_suspended() { "$QUORUMFS" status "$mnt" | grep -q "^history  *suspended to leave space on the disk"; }
 takes_all() { leave 5 "other$RANDOM"; is_suspended; }
 passes "status says when the disk has no space for history" within 60 takes_all
 warns() { takes_all && "$QUORUMFS" status "$mnt" | sed -n 1p | grep -q "warning: the trash is suspended"; }
@@ -124,6 +124,21 @@ passes "all automatic snapshots are deleted then" within 60 has_no_snapshot
 fails_with 1 "history was shortened" "undelete says why it finds no snapshot" "$QUORUMFS" undelete "$mnt/third"
 rm "$disk"/other*
 passes "history resumes when the disk has space again" within 60 not is_suspended
+unmount_store
+
+# ---- a small deletion inside that margin ----
+rm -r "$store" && mount_store && leave 30 other || exit 1
+echo draft >"$mnt/thesis" && within 60 is_durable && rm "$mnt/thesis"
+passes "a small file returns although less than a tenth of the disk is free" "$QUORUMFS" undelete "$mnt/thesis"
+is "$(cat "$mnt/thesis")" draft "it has its content"
+passes "history takes at most a quarter of the margin" test "$(status_number history_budget_bytes)" -le $((10 * MIB))
+unmount_store
+umount "$disk"
+
+# ---- the margin of a large disk ----
+rmdir "$disk" && mount_shared_disk 1000g && mount_store history_size=0 || exit 1
+passes "history leaves at most 1 GiB of a large disk free" \
+  within 60 eval '(($(status_number history_budget_bytes) >= (998 << 30)))'
 unmount_store
 umount "$disk"
 finish

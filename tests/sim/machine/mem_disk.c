@@ -80,6 +80,7 @@ static int compare_intents(gconstpointer a, gconstpointer b, gpointer unused) {
 MemDisk *mem_disk_new(guint32 node) {
   MemDisk *disk = g_new0(MemDisk, 1);
   disk->meta.node = node;
+  disk->total_bytes = 1 << 30;
   disk->free_bytes = 1 << 29;
   disk->row_of = g_hash_table_new(g_str_hash, g_str_equal);
   disk->rows = g_tree_new_full(compare_rows, NULL, NULL, NULL);

@@ -59,10 +59,11 @@ struct MemDisk {
   GPtrArray *commits; /* Undo arrays of the commits since the last durable one, oldest first. */
   /* Undo arrays of the durable commits since mem_disk_keep_copy, or NULL if no copy was saved. */
   GPtrArray *older;
-  guint64 changes;    /* Number of times that a row, an intent or the metadata was set. */
-  guint64 free_bytes; /* Free space that the disk reports. Storing data does not change it. */
-  guint64 device;     /* The device number to report, or 0 for one that no other disk has. */
-  gboolean open;      /* TRUE while a writer has the disk open. */
+  guint64 changes;     /* Number of times that a row, an intent or the metadata was set. */
+  guint64 total_bytes; /* The size that the disk reports. */
+  guint64 free_bytes;  /* Free space that the disk reports. Storing data does not change it. */
+  guint64 device;      /* The device number to report, or 0 for one that no other disk has. */
+  gboolean open;       /* TRUE while a writer has the disk open. */
   gboolean has_corrupt_index; /* TRUE if a page is corrupt that only the op `verify` reads. */
   gboolean is_unsalvageable;  /* TRUE if a salvage fails, so that the replica must be rebuilt. */
   gboolean

@@ -747,7 +747,7 @@ static gboolean mem_stats(QfsReplica *self, QfsReplicaStats *out_stats, GError *
                                  .value_bytes = disk->value_bytes,
                                  .chunks = (guint64)g_tree_nnodes(disk->chunks),
                                  .disk = disk->device != 0 ? disk->device : (guint64)(gsize)disk,
-                                 .disk_total = 1 << 30,
+                                 .disk_total = disk->total_bytes,
                                  .disk_free = disk->free_bytes};
   return TRUE;
 }

@@ -686,8 +686,11 @@ static void test_chunks_of_an_updated_file_count_as_history(void) {
 }
 
 static void test_a_tenth_of_the_disk_stays_free(void) {
-  const guint64 tenth = (1u << 30) / 10;
+  const guint64 tenth = 24 * MIB;
   Harness *harness = harness_with_history(3600);
+  set_free_bytes(harness, 5 * tenth);
+  for (guint node = 1; node <= harness->nodes; node++)
+    harness->node[node].disk->total_bytes = 10 * tenth;
   g_autofree char *value = g_strnfill(MIB, 'v');
   add_history(harness, "first");
   add_history(harness, "second");
@@ -702,6 +705,11 @@ static void test_a_tenth_of_the_disk_stays_free(void) {
   set_free_bytes(harness, tenth + MIB / 4);
   harness_run(harness, 2 * STEP_US);
   assert_history(harness, 6, QFS_HISTORY_LIMIT_DISK);
+
+  /* Inside the margin, history keeps only what fits into a quarter of it. */
+  set_free_bytes(harness, tenth - 2 * MIB);
+  add_history(harness, "inside");
+  assert_history(harness, 3, QFS_HISTORY_LIMIT_DISK);
 
   set_free_bytes(harness, tenth / 2);
   add_history(harness, "fourth");
