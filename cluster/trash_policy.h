@@ -22,7 +22,8 @@ gboolean qfs_writes_delete_file(const QfsTxnWrite *writes, guint n, guint i);
 typedef struct {
   guint64 hash;
   gint64 last_us;
-  guint kept;
+  guint16 kept;
+  guint16 repeats; /* The values that were kept since the last change, and seemed to be repeated. */
 } QfsSeries;
 
 /* A set-associative cache of series, which is empty when zeroed. A key that drops out of it only
@@ -31,9 +32,14 @@ typedef struct {
   QfsSeries sets[QFS_SERIES_SETS][QFS_SERIES_WAYS];
 } QfsReplacements;
 
-/* Counts a replacement of the value of the key with this `hash`, at the monotonic time `now_us`.
- * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
- * second. Keeping the later values too would multiply the cost of a busy key. */
-gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gint64 now_us);
+/* Counts the replacement of a value by `write`, whose key has this `hash`, at the monotonic time
+ * `now_us`. Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
+ * second. Keeping the later values too would multiply the cost of a busy key.
+ *
+ * A value with the digest of its successor is almost certainly a repeat, but a user can forge a digest.
+ * It is therefore kept in the same way, but counted apart from the real changes. */
+gboolean qfs_replacements_count(QfsReplacements *replacements, const QfsTxnWrite *write,
+                                guint64 hash, gint64 now_us);
 /* Takes back a count that has returned TRUE, because that replacement has not happened. */
-void qfs_replacements_take_back(QfsReplacements *replacements, guint64 hash);
+void qfs_replacements_take_back(QfsReplacements *replacements, const QfsTxnWrite *write,
+                                guint64 hash);

@@ -84,6 +84,13 @@ for n in 1 2; do
 done
 is "${digests[1]}" "${digests[2]}" "two large values have the same digest"
 passes "the first is kept too" returns "$mnt/forged-large" <(collide_large 1)
+for value in first good bad; do { echo $value && cat "$work/300000"; } >"$work/$value"; done
+put_all() { for value in "${@:2}"; do "$QUORUMFS" put -q "$mnt/$1" - <"$work/$value" || return; done; } # KEY VALUE...
+previous_is() { cmp <("$QUORUMFS" get --at previous "$mnt/$1") "$work/$2"; }                            # KEY VALUE
+put_all repeated first first first first first good good bad || exit 1
+passes "repeated puts of a large value do not keep the next value out of the trash" previous_is repeated good
+put_all repeated-last good bad bad || exit 1
+passes "nor does a repeat count as the previous version" previous_is repeated-last good
 "$QUORUMFS" put -q --ttl 1h "$mnt/lease" first && "$QUORUMFS" put -q "$mnt/lease" second
 is "$(entries "$mnt/lease")" 0 "a value that had a deadline is not kept"
 

@@ -42,6 +42,22 @@ static gboolean is_from_last_change(const CliHistory *history, QfsDeleted *node,
          !removal.may_be_outdated;
 }
 
+/* Returns the newest version in the trash that is no repeat of the current value, as far as the versions follow
+ * each other without a gap. The store keeps a large value even if a put replaces it with the same bytes. */
+static const QfsRecord *skip_repeats(const CliHistory *history, QfsDeleted *node,
+                                     const QfsVersion *live) {
+  const QfsRecord *entry = qfs_deleted_version(node, 1);
+  for (guint n = 2; live->error == 0 && qfs_trash_entry_is_replaced(entry); n++) {
+    g_auto(QfsVersion) old = qfs_deleted_find(history->store, node, entry);
+    const QfsRecord *earlier = qfs_deleted_version(node, n);
+    if (old.error != 0 || qfs_version_compare(&old, live) == QFS_CONTENT_DIFFERS ||
+        earlier == NULL || qfs_trash_entry_time(earlier) != entry->attr.ctime_ns)
+      break;
+    entry = earlier;
+  }
+  return entry;
+}
+
 static int use_previous(const CliHistory *history, const QfsVersion *live, CliState *out) {
   if (live->error != 0 && live->error != ENOENT)
     return cli_history_fail(history, history->path, live->error);
@@ -58,6 +74,9 @@ static int use_previous(const CliHistory *history, const QfsVersion *live, CliSt
   }
   if (!is_file || !is_from_last_change(history, node, entry, live) ||
       qfs_deleted_may_be_foreign(node, entry))
+    return fail_without_previous(history, live);
+  entry = skip_repeats(history, node, live);
+  if (entry->kind == QFS_KIND_DIRECTORY || qfs_deleted_may_be_foreign(node, entry))
     return fail_without_previous(history, live);
   g_auto(QfsVersion) old = qfs_deleted_find(history->store, node, entry);
   /* What a replaced link would show depends on its target, which may be the very file that replaced it. */
