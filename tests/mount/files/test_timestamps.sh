@@ -155,4 +155,16 @@ save() { echo "$2" >"$mnt/temporary" && mv "$mnt/temporary" "$mnt/$1"; } # NAME 
 save far new && save near value
 is "$(cat "$mnt/far") $("$QUORUMFS" put "$mnt/near" later --timestamp 18000000000000000000)" "new applied" \
   "a future timestamp does not spread through a temporary name"
+
+# distinct FILE...: succeeds if these files of the mount have different timestamps.
+distinct() {
+  [ "$("$QUORUMFS" get -jr "$mnt/moved" | jq -r 'select(.key | IN($ARGS.positional[])).timestamp' --args "$@" |
+    sort -u | wc -l)" = $# ]
+}
+mkdir "$mnt/moved" && cd "$mnt/moved" && echo 1 >a && echo 2 >b && echo 3 >c && ln c other-name || exit 1
+python3 -c 'import ctypes; exit(ctypes.CDLL(None).renameat2(-100, b"a", -100, b"b", 2))' || exit 1
+passes "two exchanged files get different timestamps" distinct a b
+mv a c
+passes "so do a moved file and the hard-linked file that it replaces" distinct c other-name
+cd /
 finish
