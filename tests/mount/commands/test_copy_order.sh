@@ -46,6 +46,43 @@ echo later >"$to/both"
 "$QUORUMFS" copy -q --merge "$mnt" "$to"
 is "$(cat "$to/both")" later "the later change wins, although the source was just mounted again"
 
+# ---- a clock that is ahead after a crash ----
+
+# conflict CRASHED OTHER CHANGE: runs CHANGE in the store that has crashed, and then writes c/f in the other one.
+conflict() {
+  (cd "$1" && eval "$3") && sleep 0.01 && echo later >"$2/c/f" || exit 1
+  "$QUORUMFS" copy -q --merge "$mnt" "$to" 2>"$work/said"
+  result="$? $(grep -c 'c/f: skipped, because both stores changed it' "$work/said") $(cat "$2/c/f")"
+}
+# Gives both stores the same c/f, and mounts the one in the first argument again after kill -9.
+crash() {
+  local where=$1 options=${2-}
+  "$QUORUMFS" umount -q "$to" && unmount_store && rm -r "$store" "$to.store" || exit 1
+  mount_store nodes=1 && mkdir "$mnt/c" && echo old >"$mnt/c/f" && source_daemon=$daemon || exit 1
+  mnt=$to store=$to.store mount_store nodes=1 && "$QUORUMFS" copy -q "$mnt" "$to" || exit 1
+  [ "$where" = "$to" ] || daemon=$source_daemon
+  kill_daemon
+  mnt=$where store=${options:-$store} mount_store || exit 1
+  [ "$where" = "$mnt" ] || daemon=$source_daemon
+}
+for change in 'echo earlier >c/f' 'rm c/f' 'mkdir d && echo earlier >d/f && mv c old && mv d c'; do
+  crash "$mnt"
+  conflict "$mnt" "$to" "$change"
+  is "$result" "1 1 later" "copy refuses to let a crashed source's earlier '$change' win"
+done
+echo latest >"$mnt/c/f"
+passes "it succeeds after the file has been changed again" "$QUORUMFS" copy -q "$mnt" "$to"
+is "$(cat "$to/c/f")" latest "that change wins"
+crash "$to" "$to.store"
+conflict "$to" "$mnt" 'echo earlier >c/f'
+is "$result" "1 1 later" "nor does a crashed target's earlier change win silently"
+crash "$mnt"
+for change in 'echo new >c/f' 'echo newer >c/f' 'rm c/f' 'echo again >c/f' 'rm -r c && mkdir c && echo last >c/f'; do
+  (cd "$mnt" && eval "$change") || exit 1
+  passes "a mirror follows '$change' in a crashed source" "$QUORUMFS" copy -q "$mnt" "$to"
+done
+is "$(cat "$to/c/f")" last "it has the last value"
+
 is_empty "$("$QUORUMFS" copy -q --dry-run "$mnt" "store=$work/new" 2>&1)" "a dry run into a new store gives no warning"
 "$QUORUMFS" umount -q "$to"
 finish
