@@ -57,9 +57,9 @@ QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, const QfsSettin
 /* Stops the environment if necessary and frees it. Accepts NULL. */
 void qfs_env_thread_free(QfsEnvThread *self);
 
-/* Calls qfs_node_thread_set_external for the nodes `external`, of which those in `placed` are new in
- * their directories. Call before qfs_env_thread_run. */
-void qfs_env_thread_expect_replicas(QfsEnvThread *self, QfsNodeSet external, QfsNodeSet placed);
+/* Calls qfs_node_thread_set_placement for each node. Those in `placed` are new in their
+ * directories. Call before qfs_env_thread_run. */
+void qfs_env_thread_expect_replicas(QfsEnvThread *self, QfsNodeSet default_dirs, QfsNodeSet placed);
 /* Allows link faults to be injected, which makes the coordinator resend unanswered requests.
  * Call before qfs_env_thread_run. */
 void qfs_env_thread_allow_faults(QfsEnvThread *self);

@@ -65,8 +65,8 @@ const char *qfs_store_uuid(const QfsStore *store);
 const char *qfs_store_dir(const QfsStore *store);
 /* Returns the absolute path of a node's directory. Nodes are numbered from 1. */
 const char *qfs_store_node_dir(const QfsStore *store, guint node);
-/* Returns the nodes whose directories lie outside the store's. Blocks on their disks. */
-QfsNodeSet qfs_store_external_nodes(const QfsStore *store);
+/* Returns the nodes whose directories are named STORE/node-I, in any order. */
+QfsNodeSet qfs_store_default_dirs(const QfsStore *store);
 /* Returns the nodes that this mount has added or has given another directory. */
 QfsNodeSet qfs_store_placed_nodes(const QfsStore *store);
 /* Returns the text of store.conf as a newly allocated string, for the copies in the node

@@ -63,11 +63,14 @@ static gboolean lies_in_store(const QfsStore *store, const char *node_dir) {
   return lies;
 }
 
-QfsNodeSet qfs_store_external_nodes(const QfsStore *store) {
+QfsNodeSet qfs_store_default_dirs(const QfsStore *store) {
   QfsNodeSet nodes = 0;
-  for (guint node = 1; node <= qfs_store_places(store); node++)
-    if (!lies_in_store(store, store->node_dirs[node - 1]))
-      nodes |= QFS_NODE_BIT(node);
+  for (guint number = 1; number <= qfs_store_places(store); number++) {
+    g_autofree char *usual = qfs_default_node_dir(store->dir, number);
+    for (guint node = 1; node <= qfs_store_places(store); node++)
+      if (strcmp(usual, store->node_dirs[node - 1]) == 0)
+        nodes |= QFS_NODE_BIT(node);
+  }
   return nodes;
 }
 

@@ -2,6 +2,7 @@
  * loss of data, and the notes of the background jobs. */
 #include "cluster/embedded/runtime/store_private.h"
 
+#include "cluster/embedded/runtime/node_dir.h"
 #include "cluster/embedded/runtime/store_guard.h"
 #include "storage/os/checked_file.h"
 #include "storage/sqlite/tables/quarantine.h"
@@ -42,6 +43,11 @@ GError *qfs_store_fault(const QfsStore *store) {
 }
 
 gboolean qfs_store_ready(QfsStore *store, GError **error) {
+  /* Once store.conf lists an added node, no later mount takes it for new. If its directory cannot be
+   * claimed, the node reports that when it starts. */
+  QFS_FOR_EACH_NODE (node, store->placed)
+    if (!qfs_node_dir_is_claimed(store->node_dirs[node - 1]))
+      qfs_node_dir_claim(store->node_dirs[node - 1], NULL);
   g_mutex_lock(&store->conf_lock);
   store->ready = write_conf(store, qfs_store_places(store), error);
   /* Set `guard` under the lock, because the thread of store_notes.c may already be running and

@@ -86,14 +86,19 @@ mount_store || exit 1
 moment last
 unmount_store
 
-mount_store && echo quiet >"$mnt/quiet" || exit 1
-has_quiet_row() { # NODE
+mount_store snapshot_interval=1h && echo quiet >"$mnt/quiet" || exit 1
+has_quiet_row() { # NODE NAME
   cp "$store/node-$1/replica.db" "$work/alone.db" &&
-    [ "$(sqlite3 "file:$work/alone.db?immutable=1" "select count(*) from record where name = 'quiet'")" = 1 ]
+    [ "$(sqlite3 "file:$work/alone.db?immutable=1" "select count(*) from record where name = '$2'")" = 1 ]
 }
-quiet_copies() { for i in {1..5}; do has_quiet_row "$i" && echo "$i"; done | wc -l; }
-is_checkpointed() { [ "$(quiet_copies)" = 3 ]; }
-passes "a quiet store moves its rows into replica.db" within 60 is_checkpointed
+quiet_copies() { for i in {1..5}; do has_quiet_row "$i" "$1" && echo "$i"; done | wc -l; } # NAME
+is_checkpointed() { [ "$(quiet_copies "$1")" = 3 ]; }
+passes "a quiet store moves its rows into replica.db" within 60 is_checkpointed quiet
+echo edit >"$mnt/first-edit"
+passes "the move that follows the mount does not delay the next one" within 60 is_checkpointed first-edit
+echo edit >"$mnt/second-edit"
+sleep 10 # Without the limit, a move would be due after eight seconds.
+is "$(quiet_copies second-edit)" 0 "another edit does not cause another move at once"
 unmount_store
 
 back_up third

@@ -100,6 +100,36 @@ passes "replace rebuilds the node" within 60 is_up 3
 unmount_store
 umount disk4
 
+# The disk of node 3 belongs on its default directory, and that of node 4 elsewhere inside the store's.
+store=$work/inner
+mkdir -p inner/{node-3,disk} inner-real{3,4} || exit 1
+mount --bind inner-real3 inner/node-3 && mount --bind inner-real4 inner/disk || exit 1
+mount_store "node4=$store/disk/node" && unmount_store && umount inner/{node-3,disk} && mount_store || exit 1
+for place in node-3 disk/node; do
+  passes "a node waits for its disk at $place inside the store" \
+    within 60 advises "mount the disk that holds $store/$place;"
+done
+is_empty "$(find inner/{node-3,disk} -mindepth 1)" "nothing is written beneath those disks"
+"$QUORUMFS" nodes -q "$mnt" 3 replace
+passes "replace rebuilds a node in its empty directory" within 60 is_up 3
+unmount_store
+
+# killed_at_creation NODE OPTIONS: kills a mount when it first opens the lock file of NODE, and mounts again.
+killed_at_creation() {
+  strace -f -o /dev/null -P "$store/node-$1/replica.lock" -e inject=openat:signal=KILL \
+    "$QUORUMFS" mount -f -o "store=$store,$2" "$mnt" &>/dev/null &
+  wait $! 2>/dev/null
+  is $? 137 "the daemon is killed while it creates node $1"
+  mount_store "$2" || exit 1
+  passes "node $1 does not wait for a disk afterwards" within 60 is_up "$1"
+  unmount_store
+}
+store=$work/crashing
+mount_store && unmount_store && rm -r "$store/node-2" || exit 1
+killed_at_creation 2 nodes=5
+mkdir "$store/node-6"
+killed_at_creation 6 nodes=6
+
 [ -n "${IN_NAMESPACE-}" ] || finish # The rest covers /etc/passwd.
 mkdir guest && chown 12345 guest && mount -t tmpfs -o size=256m none disk
 printf 'root:x:0:0::%s:/bin/sh\n' "$work/home" >passwd && mount --bind passwd /etc/passwd

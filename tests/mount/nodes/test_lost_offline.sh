@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Goal: an idle store survives the loss of any two of its five nodes between two mounts, however the daemon ended. A
 # lost node's directory is missing, empty or restored from an older copy. Every key can still be read, listed,
-# overwritten and deleted, without any action by the operator.
+# overwritten and deleted, without any action by the operator. (An empty directory then waits for `nodes replace`.)
 #
 # By default, each way of ending the daemon is combined with each kind of loss, and each pair of nodes is lost at least
 # twice. LOSSES=all tries every combination of ending, kind of loss and pair.
