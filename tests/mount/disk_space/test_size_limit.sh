@@ -110,6 +110,13 @@ fails_with 1 "$full" "a new key is refused when the store exceeds its limit" "$Q
 counts_right() { is_durable && [ "$(used)" = "$(sum)" ]; }
 within 60 counts_right # After a start, the last writes may still have to reach their third replica.
 is "$(used)" "$(sum)" "the count of used bytes is exact after kill -9"
+size=$(stat -c %s "$mnt/large") sum=$(cksum <"$mnt/large")
+head -c "$size" /dev/zero >"$work/equal"
+fails_with 1 "$full" "so is a put of equal length" bash -c '"$1" put "$2" - <"$3"' - "$QUORUMFS" "$mnt/large" "$work/equal"
+fails_with 1 "$full" "and a write in place" dd if=/dev/zero of="$mnt/large" bs=1 count=1 conv=notrunc status=none
+is "$(cksum <"$mnt/large")" "$sum" "the value is unchanged"
+passes "its mode and its name can still change" \
+  bash -c 'chmod 600 "$1/large" && mv "$1/large" "$1/moved" && mv "$1/moved" "$1/large"' - "$mnt"
 passes "a value can be replaced with a smaller one when the store exceeds its limit" \
   bash -c 'echo x >"$1/large"' - "$mnt"
 set_state 2 crash
