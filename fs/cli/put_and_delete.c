@@ -2,13 +2,14 @@
 #include "cluster/hybrid_clock.h"
 #include "fs/cli/common/refusal.h"
 #include "fs/cli/history/common/history.h"
+#include "fs/cli/inotify_event.h"
 #include "fs/cli/lock/own_locks.h"
 #include "fs/cli/txn/batch.h"
+#include "fs/cli/txn/link_condition.h"
 #include "fs/util/shell.h"
 #include "fs/util/ttl.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,11 +69,12 @@ static int print_outcome(const Change *change, QfsStepOutcome outcome, guint64 s
   return status;
 }
 
-/* The daemon cannot raise inotify events, but this raises IN_CLOSE_WRITE without another version. A program
- * is left alone, because it could not be started while it is open. */
-static void raise_inotify_event(const CliPath *found) {
-  if (found->error != 0 || (S_ISREG(found->st.stx_mode) && (found->st.stx_mode & 0111) == 0))
-    cli_fd_close(cli_open_below(found->store->root, found->key, O_WRONLY | O_NONBLOCK));
+/* A put must return before its key expires, so the event may take only half of the time to live. */
+static void raise_inotify_event(const Change *change, const CliPath *found, gint64 sent_us) {
+  if (change->action.ttl_ms == 0)
+    cli_raise_inotify_event(found);
+  else
+    cli_raise_inotify_event_until(found, sent_us + (gint64)change->action.ttl_ms * 1000 / 2);
 }
 
 static int send_step(const Change *change, const CliPath *found) {
@@ -86,6 +88,7 @@ static int send_step(const Change *change, const CliPath *found) {
                   .action = change->action,
                   .value = bytes != NULL ? &value : NULL};
   CliRefusal refusal;
+  const gint64 sent_us = g_get_monotonic_time();
   const int status =
       cli_batch_send(found->store, change->path, &step, 1,
                      CLI_BATCH_SINGLE | (cli_run.dry_run ? CLI_BATCH_DRY_RUN : 0), &refusal);
@@ -93,7 +96,10 @@ static int send_step(const Change *change, const CliPath *found) {
   if (refusal.error != 0)
     return cli_batch_report(found->store, change->path, &refusal);
   if (status == CLI_OK && change->action.verb == CLI_VERB_PUT && !cli_run.dry_run)
-    raise_inotify_event(found);
+    raise_inotify_event(change, found, sent_us);
+  if (step.outcome == QFS_STEP_CONFLICTS &&
+      cli_refuse_link_condition(change->path, &change->action))
+    return CLI_FAILED;
   return status == CLI_CONFLICT || (status == CLI_OK && !cli_run.dry_run)
              ? print_outcome(change, step.outcome, step.timestamp)
              : status;
