@@ -6,7 +6,7 @@ set -u
 sim=${1:?Usage: tests/sim/known_failures.sh SIM}
 points=0 status=0
 while IFS='|' read -r arguments symptom defect; do
-  read -ra arguments <<<"$arguments"
+  mapfile -t arguments < <(xargs printf '%s\n' <<<"$arguments")
   read -r symptom <<<"$symptom"
   points=$((points + 1))
   variables=()

@@ -1,5 +1,6 @@
 /* slow.c - tests when the store waits for hanging disks or unreachable nodes, and when
  * it continues without them (liveness.c). */
+#include "cluster/embedded/replication/op.h"
 #include "cluster/engine_status.h"
 #include "harness.h"
 
@@ -383,6 +384,22 @@ static void test_writes_fail_in_time_without_a_majority(void) {
   }
 }
 
+static void test_write_gets_no_credit_for_an_earlier_wait(void) {
+  /* A job that frees space reports progress after a minute. A write that has only just begun has not
+   * waited for it, and must still end at its own deadline. */
+  g_autofree char *key = NULL;
+  Harness *harness = harness_with_value(&key);
+  lose_all(harness, 3, 5);
+  QfsRequest *request = harness_put_request(key, "new");
+  const gint64 since_us = harness->now_us;
+  harness_submit(harness, request);
+  harness_run(harness, 100 * MS);
+  qfs_ops_extend_deadlines(harness->coordinator, 60 * HARNESS_SECOND, TRUE);
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_UNKNOWN);
+  g_assert_cmpint(harness->now_us - since_us, <, 3 * HARNESS_SECOND);
+  harness_free(harness);
+}
+
 static gboolean was_asked(Harness *harness, gconstpointer unused) {
   return harness->sent[3][QFS_MESSAGE_PROMISE] > 1;
 }
@@ -698,6 +715,8 @@ void add_slow_scenarios(void) {
   harness_add("/slow/write-outlasts-a-slow-view-change", test_write_outlasts_a_slow_view_change);
   harness_add("/slow/writes-fail-in-time-without-a-majority",
               test_writes_fail_in_time_without_a_majority);
+  harness_add("/slow/write-gets-no-credit-for-an-earlier-wait",
+              test_write_gets_no_credit_for_an_earlier_wait);
   harness_add("/slow/write-times-out-if-view-change-is-stuck",
               test_write_times_out_if_view_change_is_stuck);
 }

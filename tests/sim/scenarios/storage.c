@@ -580,6 +580,36 @@ static void test_frame_from_before_a_restart_is_reported(void) {
   disk_end(&disk);
 }
 
+/* Adds frames to the WAL until a checkpoint has copied them all, so that the next write restarts it. */
+static void fill_wal(Disk *disk) {
+  const GByteArray *database = sim_volume_bytes(disk->volume, FALSE);
+  for (guint i = 2; memmem(database->data, database->len, "copied", strlen("copied")) == NULL;
+       i++) {
+    g_assert_true(put(disk, "copied", i, TRUE));
+    move_into_tables(disk);
+    g_assert_true(disk->replica->ops->checkpoint(disk->replica, FALSE, NULL));
+  }
+}
+
+static void test_torn_wal_header_is_no_damage(void) {
+  /* The write of the new header fails and leaves a part of it. All frames are in the database by then. */
+  for (guint64 seed = 1; seed <= DRAWS; seed++) {
+    Disk disk;
+    disk_begin_with_keys(&disk, 1);
+    fill_wal(&disk);
+    g_assert_true(put(&disk, "key0", 2, TRUE));
+    disk.volume->random = (SimRandom){seed};
+    disk.volume->fail_in = 1;
+    g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+    gboolean more;
+    g_assert_false(disk.replica->ops->record_scan(disk.replica, 0, NULL, 1, rows, &more, NULL));
+    disk_kill(&disk);
+    disk_open(&disk);
+    g_assert_cmpuint(version(&disk, "key0"), ==, 2);
+    disk_end(&disk);
+  }
+}
+
 /* Salvages the replica, and checks that `key` and some other keys are corrupt rows afterwards, and
  * that all remaining keys are intact. */
 static void assert_salvage_leaves_placeholder(Disk *disk, const QfsSalvagePeers *peers,
@@ -744,6 +774,8 @@ static void test_bound_on_timestamps(void) {
 }
 
 void add_storage_scenarios(void) {
+  harness_add_known_failure("/storage/torn-wal-header-is-no-damage",
+                            test_torn_wal_header_is_no_damage);
   harness_add("/storage/bound-on-timestamps", test_bound_on_timestamps);
   harness_add("/storage/failed-openings-damage-no-page", test_failed_openings_damage_no_page);
   harness_add("/storage/ignored-read-error-fails-the-transaction",
