@@ -23,11 +23,6 @@ mount_store noatime,history=0 || exit 1
 mkdir "$mnt/another"
 is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "files in new directories are found after a remount"
 passes "creating a file in a directory from an earlier mount reads from the nodes" test "$(reads_to_fill old)" -ge 200
-for i in $(seq 8); do test -e "$mnt/new/first-$i"; done
-before=$(metric quorumfs_node_reads_total)
-for i in $(seq 200); do test -e "$mnt/new/absent-$i"; done
-passes "after a few lookups in a directory, its missing names need no node reads" \
-  test $(($(metric quorumfs_node_reads_total) - before)) -lt 100
 
 # written PYTHON: runs the Python code, and prints how many KiB the daemon wrote meanwhile.
 written() {
@@ -92,4 +87,28 @@ read -r at_once later other < <(python3 "$work/chown.py" "$mnt/value")
 is "$at_once" False "a writer's chown to the same owner right after a change stores nothing"
 is "$later" True "a later chown to the same owner updates the ctime"
 is "$other" True "a chown to another owner always updates the ctime"
+unmount_store
+
+absent=0
+look_up() { for i in $(seq "$1"); do test ! -e "$mnt/new/absent-$((++absent))"; done; } # COUNT
+misses_need_no_reads() {
+  local before
+  before=$(metric quorumfs_node_reads_total)
+  look_up 200
+  [ $(($(metric quorumfs_node_reads_total) - before)) -lt 100 ]
+}
+# A listing is cached only if no node is late for it, which the load of the machine decides unless there is just one.
+store=$work/single mount_store noatime,nodes=1 && mkdir "$mnt/new" && touch "$mnt/new/file" || exit 1
+unmount_store
+store=$work/single mount_store noatime || exit 1
+look_up 8
+misses_need_no_reads
+is $? 0 "after a few lookups in a directory, its missing names need no node reads"
+unmount_store
+
+mount_store noatime,history=0,faults || exit 1
+delay() { echo "$1" | tee "$mnt"/.quorumfs/nodes/{1,2}/delay >/dev/null; }
+delay 2000ms && look_up 8 && sleep 1 && delay 0ms
+within 120 misses_need_no_reads
+is $? 0 "a directory whose listing met late nodes is listed again"
 finish
