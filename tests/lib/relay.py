@@ -10,10 +10,11 @@ to etcd that contains its text is the last request to pass.
 import contextlib
 import os
 import pathlib
-import socket
 import sys
 import threading
 import time
+
+from tcp_relay import Relay
 
 
 def delay():
@@ -47,29 +48,16 @@ def stall(request):
         is_stalled.clear()
 
 
-def pump(source, target, carries_requests=False):
-    buffer = memoryview(bytearray(1 << 20))  # With MALLOC_PERTURB_, recv() would fill this much memory for each packet.
-    with source, target, contextlib.suppress(OSError):
-        target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        with contextlib.suppress(OSError):
-            while data := bytes(buffer[: source.recv_into(buffer)]):
-                delay()
-                hold(data)
-                if carries_requests:
-                    stall(data)
-                target.sendall(data)
-        target.shutdown(socket.SHUT_RDWR)
-
-
-def serve(listener, address):
-    while True:
-        with listener.accept()[0] as client, contextlib.suppress(OSError):
-            with socket.create_connection(address) as server:
-                threading.Thread(target=pump, args=(client.dup(), server.dup(), True)).start()
-                threading.Thread(target=pump, args=(server.dup(), client.dup())).start()
+class FaultyRelay(Relay):
+    def carry(self, pieces, are_requests):
+        for data in pieces:
+            delay()
+            hold(data)
+            if are_requests:
+                stall(data)
+            yield data
 
 
 for pair in sys.argv[2:]:
-    near, far = ((sys.argv[1], int(port)) for port in pair.split(":"))
-    threading.Thread(target=serve, args=(socket.create_server(near), far)).start()
+    FaultyRelay(*((sys.argv[1], int(port)) for port in pair.split(":")))
 threading.Event().wait()

@@ -4,7 +4,6 @@ Mounts a host at SLOW, whose link to etcd at ADDRESS passes through this program
 pauses before each of the call's requests in turn, while root replaces her directory through the mount FAST.
 """
 
-import contextlib
 import errno
 import itertools
 import json
@@ -12,11 +11,12 @@ import multiprocessing
 import os
 import pathlib
 import shutil
-import socket
 import struct
 import subprocess
 import sys
 import threading
+
+from tcp_relay import Relay
 
 QUORUMFS = os.environ["QUORUMFS"]
 ADDRESS, ETCD_PORT, LINK_PORT = sys.argv[1], 23791, 23891
@@ -46,41 +46,28 @@ CALLS = {
 }
 
 
-class Link:
+class Link(Relay):
     """Forwards connections to etcd. Both directions pause when `requests_left` more requests have passed."""
 
     def __init__(self):
-        self.requests_left, self.sockets = -1, []
+        self.requests_left = -1
         self.lock, self.is_open = threading.Lock(), threading.Event()
         self.is_open.set()
-        self.listener = socket.create_server((ADDRESS, LINK_PORT))
-        threading.Thread(target=self.serve, daemon=True).start()
+        super().__init__((ADDRESS, LINK_PORT), (ADDRESS, ETCD_PORT))
 
-    def serve(self):
-        while True:
-            host = self.listener.accept()[0]
+    def connect(self):
+        self.is_open.wait()
+        return super().connect()
+
+    def carry(self, pieces, are_requests):
+        for data in pieces:
+            with self.lock:
+                if are_requests and len(data) > CONTROL_FRAMES_BYTES:
+                    if self.requests_left == 0:
+                        self.is_open.clear()
+                    self.requests_left -= 1
             self.is_open.wait()
-            etcd = socket.create_connection((ADDRESS, ETCD_PORT))
-            self.sockets += host, etcd
-            for arguments in (host, etcd, True), (etcd, host, False):
-                threading.Thread(target=self.pump, args=arguments, daemon=True).start()
-
-    def pump(self, source, target, carries_requests):
-        with contextlib.suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(1 << 20):
-                with self.lock:
-                    if carries_requests and len(data) > CONTROL_FRAMES_BYTES:
-                        if self.requests_left == 0:
-                            self.is_open.clear()
-                        self.requests_left -= 1
-                self.is_open.wait()
-                target.sendall(data)
-
-    def cut(self):
-        while self.sockets:
-            with contextlib.suppress(OSError):
-                self.sockets.pop().shutdown(socket.SHUT_RDWR)
+            yield data
 
     def resume(self):
         with self.lock:

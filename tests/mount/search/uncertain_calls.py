@@ -10,11 +10,10 @@ import contextlib
 import queue
 import random
 import re
-import socket
-import threading
 import time
 
 import harness
+import tcp_relay
 from harness import ETCD_OPTIONS, QUORUMFS, counts
 from uncertain_calls_client import Client, read_tree
 from uncertain_calls_oracle import FAULT_ERRORS, Call, possible_states
@@ -38,44 +37,32 @@ NODE_FAULTS = (
 ETCD_FAULTS = "slow requests", "slow replies", "one late commit", "kills"
 
 
-class Relay:
+class Relay(tcp_relay.Relay):
     """Forwards connections to etcd. Delays begin at a commit, because most calls would otherwise end at a lookup."""
 
     def __init__(self):
         self.endpoint = re.search(r"http://([\d.]+):(\d+)", ETCD_OPTIONS)
-        self.listener = socket.create_server((self.endpoint[1], 0))
         self.delays, self.commits_left, self.last_due = {}, 0, 0
-        threading.Thread(target=self.accept, daemon=True).start()
+        super().__init__((self.endpoint[1], 0), self.endpoint.groups())
 
     def reroute(self, options):
         return options.replace(self.endpoint[0], "http://{}:{}".format(*self.listener.getsockname()))
 
-    def accept(self):
-        while True:
-            with self.listener.accept()[0] as host, socket.create_connection(self.endpoint.groups()) as etcd:
-                for direction, source, sink in ("requests", host, etcd), ("replies", etcd, host):
-                    pieces = queue.SimpleQueue()
-                    threading.Thread(target=self.receive, args=(source.dup(), pieces, direction), daemon=True).start()
-                    threading.Thread(target=self.send, args=(sink.dup(), pieces), daemon=True).start()
+    def carry(self, pieces, are_requests):
+        delayed = queue.SimpleQueue()
+        tcp_relay.in_background(self.receive, pieces, delayed, "requests" if are_requests else "replies")
+        for due, data in iter(delayed.get, None):
+            sleep_until(due)
+            yield data
 
-    def receive(self, source, pieces, direction):
-        with source, contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
-                if direction == "requests" and b"data/w/" in data:  # Each commit writes such a key.
-                    self.commits_left -= 1
-                delay = 0 if self.commits_left > 0 else self.delays.pop("commit", 0) + self.delays.get(direction, 0)
-                pieces.put((time.monotonic() + delay, data))
-                self.last_due = max(self.last_due, time.monotonic() + delay)
-        pieces.put(None)
-
-    @staticmethod
-    def send(sink, pieces):
-        with sink, contextlib.suppress(OSError):
-            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            for due, data in iter(pieces.get, None):
-                sleep_until(due)
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
+    def receive(self, pieces, delayed, direction):
+        for data in pieces:
+            if direction == "requests" and b"data/w/" in data:  # Each commit writes such a key.
+                self.commits_left -= 1
+            delay = 0 if self.commits_left > 0 else self.delays.pop("commit", 0) + self.delays.get(direction, 0)
+            delayed.put((time.monotonic() + delay, data))
+            self.last_due = max(self.last_due, time.monotonic() + delay)
+        delayed.put(None)
 
 
 def sleep_until(moment):
