@@ -23,8 +23,9 @@ point() { # NAME COMMAND...
   fi
 }
 same() { [ "$1" = "$2" ] || { printf "got      '%s'\nexpected '%s'\n" "$1" "$2" && false; }; }
+is_silent() { local said && said=$("$@" 2>&1) && same "$said" ""; } # COMMAND...
 # Succeeds if rsync finds no difference in content, modes, owners, times, extended attributes or ACLs.
-identical() { same "$(rsync -aHAXc --delete --dry-run --itemize-changes "$1/" "$2/" 2>&1)" ""; }
+identical() { is_silent rsync -aHAXc --delete --dry-run --itemize-changes "$1/" "$2/"; }
 
 # --- a tree with every kind of file ---
 
@@ -102,8 +103,8 @@ git_work() {
   point "git worktree add succeeds" git -C "$repo" worktree add -q "$dir/worktree" other
   point "git gc succeeds" git -C "$repo" gc -q --aggressive --prune=now
   for i in repo clone clone2; do
-    point "git fsck finds no errors in $i" same "$(git -C "$dir/$i" fsck --full --strict 2>&1 | grep -v '^dangling')" ""
-    point "git status of $i is clean" same "$(git -C "$dir/$i" status --porcelain)" ""
+    point "git fsck finds no errors in $i" is_silent git -C "$dir/$i" fsck --full --strict --no-dangling
+    point "git status of $i is clean" is_silent git -C "$dir/$i" status --porcelain
   done
   point "git clones a repository out of the mount" git clone -q "$repo" "$scratch/clone"
   point "the clone has the same files as the repository in the mount" diff -r -x .git "$repo" "$scratch/clone"

@@ -84,7 +84,7 @@ again=$(s3_options=${bucket/bucket,/bucket/again,} etcd_options),prefix=/again,e
 passes "copy encrypts a plain store" "$QUORUMFS" copy "$plain" "$again"
 mount_host b "$again" || exit 1
 passes "the files have survived both copies" diff -r --no-dereference "$work/a" "$work/b"
-is "$(find_objects -printf '%f\n' | cut -d- -f1 | grep -v marker | sort | uniq -d)" "" \
+is_empty "$(set -o pipefail && find_objects -printf '%f\n' | cut -d- -f1 | grep -v marker | sort | uniq -d)" \
   "two stores with the same content share no blob name"
 for host in a b inline; do unmount_host $host; done
 
