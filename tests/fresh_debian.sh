@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # fresh_debian.sh RELEASE root|user [NAME]... - runs the README's two commands in a fresh Debian
-# system, as root or as a user with sudo, and then the named tests of --full. The output is TAP,
+# system, as root or as a user with sudo, and then the named tests of --release. The output is TAP,
 # with the time that each command took and the packages that it installed. Only root can run this.
 #
 # fresh_debian.sh RELEASE arm64 - runs tests/cross_arm64.sh in such a system instead.
@@ -80,8 +80,9 @@ if [ "${1-}" = --in-namespace ]; then
     check './mount.sh ~/kv'
     check 'echo blue >~/kv/colour && grep -qx blue ~/kv/colour'
     check 'tests/run.sh --strict'
+    check 'ninja -C build' # The programs of the other tiers must compile here too.
     check './mount.sh -u ~/kv'
-    [ $# -eq 0 ] || check "tests/run.sh --full --strict $*"
+    [ $# -eq 0 ] || check "tests/run.sh --release --strict $*"
   fi
   echo "1..$points"
   exit 0

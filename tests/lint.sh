@@ -2,7 +2,8 @@
 # lint.sh - checks the formatting of all C and Python files and the line length of all scripts. It runs clang-tidy on
 # the C files, shellcheck on the shell scripts, flake8 on the Python files, and mypy on those outside tests/, except for
 # the files in tests/lib/lint_exempt.txt. The output is TAP; this is the test `lint` of `tests/run.sh --full`.
-# It needs a finished build in build/ or $QUORUMFS_BUILD_DIR.
+# It needs a finished build in build/ or $QUORUMFS_BUILD_DIR. With QUICK=1, as in that tier, clang-tidy and shellcheck
+# get only the files that have changed since the last release.
 #
 # lint.sh --format - formats all C and Python files in place.
 set -u
@@ -20,6 +21,32 @@ fi
 packages_require default llvm || exit 2
 
 columns=120
+# The last release, all of whose files have passed.
+released=d0457f61
+
+# Prints the files that differ from that release. Fails if git cannot tell, as in a shallow clone.
+list_changes() { git diff --name-only --diff-filter=d "$released" -- && git ls-files --others --exclude-standard; }
+
+# includer_of HEADER: prints a C file through which clang-tidy sees the header, preferably the one of the same name.
+includer_of() {
+  local includers other
+  includers=$(grep -rlF --include='*.[ch]' "#include \"$1\"" cluster fs storage tests | sort)
+  grep -m1 -xF "${1%.h}.c" <<<"$includers" || grep -m1 '\.c$' <<<"$includers" ||
+    for other in $includers; do includer_of "$other"; done
+}
+
+# Writes the files that the slow linters must check to $work/selected. A changed configuration concerns all files.
+select_files() {
+  local changes header
+  if [ -n "${QUICK-}" ] && changes=$(list_changes 2>/dev/null) &&
+    ! grep -qxE '\.clang-tidy|\.shellcheckrc' <<<"$changes"; then
+    echo "$changes"
+    grep '\.h$' <<<"$changes" | while read -r header; do includer_of "$header"; done
+  else
+    find .ci mount.sh cluster fs storage tests -type f
+  fi >"$work/selected"
+}
+only_selected() { grep -xFf "$work/selected" || [ $? -eq 1 ]; }
 
 format_c() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
 
@@ -48,7 +75,7 @@ check_line_length() {
   [ $? -eq 1 ]
 }
 
-run_shellcheck() { xargs shellcheck -x --severity=warning; }
+run_shellcheck() { xargs -r shellcheck -x --severity=warning; }
 
 # outline_of LIBRARY...: prints a script that only assigns, reads and defines the same names as the libraries,
 # one in each line.
@@ -84,11 +111,11 @@ check_against_outline() {
 check_scripts() {
   {
     printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh' ! -path 'tests/mount/*'
-  } | run_shellcheck || return
+  } | only_selected | run_shellcheck || return
   cp -r --parents .shellcheckrc tests/lib tests/mount "$work" || return
   outline_of tests/lib/{tap,etcd}.sh fs/dist/fuse.sh >"$work/outline"
   : >"$work/tests/lib/etcd.sh" # tap.sh sources it.
-  (cd "$work" && find tests/mount -name '*.sh' | check_against_outline)
+  (cd "$work" && find tests/mount -name '*.sh' | only_selected | check_against_outline)
 }
 
 # The tests compile many files a second time. Those commands are left out, so that each file is checked once. clang
@@ -108,13 +135,13 @@ run_clang_tidy() {
   return "${PIPESTATUS[0]}"
 }
 
-check_product() { find cluster fs storage -name '*.c' | run_clang_tidy; }
+check_product() { find cluster fs storage -name '*.c' | only_selected | run_clang_tidy; }
 
 # A new test is not blamed for the exempt headers that it includes.
 check_tests() {
   local headers
   headers=$(find tests -name '*.h' | without_exempt | paste -sd '|')
-  find tests -name '*.c' | without_exempt | run_clang_tidy --header-filter="(^|/)($headers)$"
+  find tests -name '*.c' | without_exempt | only_selected | run_clang_tidy --header-filter="(^|/)($headers)$"
 }
 
 # check NAME COMMAND...
@@ -137,8 +164,8 @@ fi
 work=$(mktemp -d) || exit 2
 trap 'rm -rf "$work"' EXIT
 renice -n 10 -p $$ >/dev/null 2>&1 # Other tests run at the same time.
-unset MALLOC_PERTURB_ # It serves to test the product, and it makes clang-tidy a third slower.
 points=0 status=0
+select_files
 check "the C files are formatted (tests/lint.sh --format formats them)" format_c --dry-run --Werror
 check "the Python files are formatted (likewise)" format_python --check --diff
 check "the scripts keep to $columns columns" check_line_length

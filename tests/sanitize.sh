@@ -11,21 +11,23 @@ build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
 
 usage() {
   cat <<'END'
-Usage: tests/sanitize.sh address | mounts | thread
+Usage: tests/sanitize.sh program NAME...
+       tests/sanitize.sh address | mounts | thread
        tests/sanitize.sh fuzz acl|conf|replica|requests [ARGUMENT]...
 
-  address  Runs the unit tests, the fuzz corpus, some simulator seeds and the killed callers
-           with AddressSanitizer and UndefinedBehaviorSanitizer. This is the test sanitize-address
-           of `tests/run.sh --full`.
+  program  Runs the named mount tests with AddressSanitizer and UndefinedBehaviorSanitizer. This
+           is the test sanitize-program of `tests/run.sh --full`.
+  address  Runs the unit tests, the fuzz corpus and some simulator seeds in the same build. This
+           is the test sanitize-address of `tests/run.sh --release`.
   mounts   Runs a few mount tests with ThreadSanitizer. This is the test sanitize-mounts of
-           `tests/run.sh --full`.
+           `tests/run.sh --release`.
   thread   Runs all tests that use threads with ThreadSanitizer. This is the test sanitize-thread
            of `tests/run.sh --system`.
   fuzz     Runs one fuzzer, starting from $SEED, until it finds a failure or reaches a limit given
            as a libFuzzer argument, such as -max_total_time=3600. A failing input is saved in
            build-fuzz/ and printed in Base64. `tests/run.sh --soak` runs each fuzzer.
 
-The output is TAP. Each mode builds in a directory of its own, such as
+The output is TAP. The builds are in directories such as
 build-address, next to build/ or $QUORUMFS_BUILD_DIR.
 END
 }
@@ -34,10 +36,9 @@ export ASAN_OPTIONS=detect_stack_use_after_return=1 UBSAN_OPTIONS=halt_on_error=
 export TSAN_OPTIONS=suppressions=$top/tests/tsan.supp:history_size=4 G_SLICE=always-malloc
 export SEED=${SEED:-1}
 
-# build_step COMMAND...: runs at low priority, because other tests run at the same time. MALLOC_PERTURB_ would only
-# slow the compiler.
+# build_step COMMAND...: runs at low priority, because other tests run at the same time.
 build_step() {
-  nice env -u MALLOC_PERTURB_ flock "$variant" "$@" >"$work/log" 2>&1 && return
+  nice flock "$variant" "$@" >"$work/log" 2>&1 && return
   tail -60 "$work/log" | sed 's/^/# /'
   printf 'not ok 1 - the build in %s\n1..1\n' "$variant"
   exit 1
@@ -46,8 +47,9 @@ build_step() {
 # configure COMPILER OPTION...
 configure() {
   mkdir -p "$variant"
-  [ -e "$variant/build.ninja" ] || build_step env CC="$1" meson setup -Doptimization=1 -Db_lundef=false \
-    "${@:2}" "$variant" "$top"
+  # Two tests can share a build, so the lock must cover the check too.
+  build_step env CC="$1" sh -c '[ -e "$0/build.ninja" ] || exec meson setup "$@"' "$variant" \
+    -Doptimization=1 -Db_lundef=false "${@:2}" "$variant" "$top"
   build_step ninja -C "$variant" build.ninja
 }
 
@@ -57,17 +59,29 @@ run_and_report() {
   python3 "$top/tests/lib/report.py" --tap --expect "$@" --logs "$work/results.json"
 }
 
+# The tests of this build are short, so optimisation would cost more time than it saves.
+configure_address() {
+  variant=$build-address
+  configure "clang-$llvm_version" -Db_sanitize=address,undefined -Doptimization=0
+}
+
+# run_program NAME...
+run_program() {
+  configure_address
+  build_step ninja -C "$variant" programs
+  run_and_report "$@"
+}
+
 run_address() {
   local -a tests programs
-  # These tests are short, so optimisation would cost more time than it saves.
-  configure "clang-$llvm_version" -Db_sanitize=address,undefined -Doptimization=0
+  configure_address
   mapfile -t tests < <(list_tests "$variant" default full | grep -E '^(unit|fuzz)-')
   tests+=(sim-{survivable,etcd}-first)
   mapfile -t programs < <(jq -r --arg build "$variant/" \
     '.[] | select(.name | IN($ARGS.positional[])) | .cmd[0] | ltrimstr($build)' \
     "$variant/meson-info/intro-tests.json" --args "${tests[@]}")
-  build_step ninja -C "$variant" "${programs[@]}" programs
-  run_and_report "${tests[@]}" {mount,etcd}-killed_callers
+  build_step ninja -C "$variant" "${programs[@]}"
+  run_and_report "${tests[@]}"
 }
 
 run_mounts() {
@@ -105,7 +119,8 @@ run_fuzzer() {
 
 case "$#:${1-}" in
 1:-h | 1:--help) usage && exit 0 ;;
-1:address) packages_require build default module etcd llvm || exit 2 ;;
+1:program) usage >&2 && exit 2 ;;
+1:address | *:program) packages_require build default module etcd llvm || exit 2 ;;
 1:mounts | 1:thread)
   # ThreadSanitizer does not start if the kernel randomises addresses more than it expects.
   if (($(sed 's/^/0x/' /proc/self/personality) & 0x40000)) || ! setarch -R true 2>/dev/null; then
@@ -125,6 +140,7 @@ variant=$build-$1
 work=$(mktemp -d) || exit 2
 trap 'rm -rf "$work"' EXIT
 case $1 in
+program) run_program "${@:2}" ;;
 address) run_address ;;
 mounts) run_mounts ;;
 thread) run_thread ;;

@@ -12,6 +12,8 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The linters compare with the last release.
       - run: tests/run.sh --full --strict lint
   default:
     name: Default tier, as an ordinary user
@@ -20,6 +22,11 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: tests/run.sh --strict
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failures-default
+          path: build/failures
   full:
     name: Full tier, as root
     runs-on: ubuntu-24.04
@@ -27,3 +34,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: sudo --preserve-env=QUORUMFS_MESON_ARGS tests/run.sh --full --strict
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failures-full
+          path: build/failures

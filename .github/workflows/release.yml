@@ -5,6 +5,8 @@ on:
 permissions:
   contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/release-tests.yml
   build:
     name: Build on Debian ${{ matrix.debian }}
     strategy:
@@ -44,7 +46,7 @@ jobs:
         run: quorumfs --version | grep -Fx "quorumfs ${GITHUB_REF_NAME#v}"
   draft:
     name: Draft the release
-    needs: install
+    needs: [install, test]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -134,15 +134,18 @@ find_leader() {
   return 1
 }
 
-# start_etcd [single] [tls] [users] [--FLAG-OF-ETCD=VALUE]...
+# start_etcd [single|any] [tls] [users] [--FLAG-OF-ETCD=VALUE]...
 #   single only member 1 runs, so that no election can interrupt a request
+#   any    the test does not depend on the number of members, so the tiers of CI start only one
 #   tls    clients need a certificate; the mounts have that of "alice"
 #   users  only alice has rights, and only to keys that begin with /quorumfs. Without tls she logs
 #          in with the password in $work/password
 start_etcd() {
   local word users=no member members=(1 2 3)
   for word in "$@"; do
+    [ "$word" != any ] || word=$(sized single three)
     case $word in
+    three) ;;
     single) members=(1) etcd_flags+=(--initial-cluster "m1=$(peer_url 1)") ;;
     tls) prepare_tls || return ;;
     users) users=yes etcd_flags+=(--bcrypt-cost 4) ;;

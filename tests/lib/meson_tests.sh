@@ -2,6 +2,8 @@
 # meson_tests.sh - lists and runs the tests of a meson build directory. tests/run.sh and
 # tests/sanitize.sh source this file.
 
+count_cpu=$(realpath -- "$(dirname -- "${BASH_SOURCE[0]}")/count_cpu.py")
+
 # list_tests BUILD TIER...: prints the names of the tests of these tiers, one per line.
 list_tests() {
   jq -r '.[] | select(.suite[0] | ltrimstr("quorumfs:") | IN($ARGS.positional[])) | .name' \
@@ -30,15 +32,18 @@ list_targets() {
 # If results are missing, meson's own output remains in LOG.output.
 # While the tests run, LOG.pid holds the PID of meson, which stops all of them on SIGTERM.
 run_tests() {
-  local logbase=run-$BASHPID
+  local logbase=run-$BASHPID wrapper="python3 -IS ${count_cpu@Q}"
   {
     echo "$BASHPID" >"$2.pid"
-    exec meson test -C "$1" --no-rebuild --logbase "$logbase" --num-processes "$3" "${@:4}" 2>&1
+    # Unless MALLOC_PERTURB_ is set, meson gives it a random value, which would slow every tool.
+    MALLOC_PERTURB_=0 QUORUMFS_PERTURB_HEAP=1 exec meson test -C "$1" --no-rebuild --logbase "$logbase" \
+      --wrapper "$wrapper" --num-processes "$3" "${@:4}" 2>&1
   } | {
     trap '' HUP INT TERM # Meson cannot stop its tests if its output is closed.
     tee --output-error=warn "$2.output" | sed -unE 's,^( *[0-9]+/[0-9]+) (quorumfs:)?[a-z]+ [/-] (quorumfs:)?,\1 ,p'
   }
   rm -f "$2.pid"
-  mv "$1/meson-logs/$logbase.json" "$2" 2>>"$2.output" && [ "$(wc -l <"$2")" -ge $(($# - 3)) ] && rm "$2.output"
-  rm -f "$1/meson-logs/$logbase".*
+  # Meson adds the name of the wrapper to that of the log.
+  mv "$1/meson-logs/$logbase-python3.json" "$2" 2>>"$2.output" && [ "$(wc -l <"$2")" -ge $(($# - 3)) ] && rm "$2.output"
+  rm -f "$1/meson-logs/$logbase"-*
 }

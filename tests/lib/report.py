@@ -2,6 +2,7 @@
 
 Every TAP test point counts once. A program that crashed, timed out, broke its plan or reported
 nothing counts as one more failure, and so does a run of meson that left tests without a result.
+The CPU time of each test comes from count_cpu.py, and never affects the result.
 The last line is "N passed, M failed, K skipped", and the exit status is 1 if anything failed.
 """
 
@@ -12,16 +13,20 @@ import json
 import os
 import re
 import sys
+import tempfile
+import time
 
 POINT = re.compile(r"(not )?ok\b[ 0-9]*(?:- )?(.*?)\s*(?:#\s*((?i:SKIP|TODO))\S*\s*(.*))?$")
 PROGRAM_SKIPPED = re.compile(r"1\.\.0\s*#\s*(?i:SKIP)\S*\s*(.*)")
 PLAN = re.compile(r"1\.\.[0-9]+")
 PROGRESS = re.compile(r" *[0-9]+/[0-9]+ ")
+CPU_SECONDS = re.compile(r"^# CPU seconds: ([0-9.]+)$", re.MULTILINE)
 MESON = "meson"
 TOLERATED = "# tolerated: "
 UNAVOIDABLE_SKIPS = os.path.join(os.path.dirname(__file__), "unavoidable_skips.txt")
 OUTPUT_LINES_MAX = 200
 NAMES_MAX = 6
+COSTLIEST_SHOWN = 10
 
 
 class Result:
@@ -32,7 +37,9 @@ class Result:
         self.name = entry["name"].split()[-1].split(":")[-1]
         self.seed = (entry.get("env") or {}).get("SEED")
         self.stdout = (entry.get("stdout") or "").splitlines()
-        self.stderr = (entry.get("stderr") or "").splitlines()
+        stderr = entry.get("stderr") or ""
+        self.stderr = CPU_SECONDS.sub("", stderr).rstrip().splitlines()
+        self.cpu_seconds = sum(map(float, CPU_SECONDS.findall(stderr)))
         self.passed = 0
         self.failures = []  # descriptions
         self.skips = []  # reasons
@@ -78,6 +85,16 @@ class Result:
         else:
             self.skips.append(reason)
 
+    def save(self, directory):
+        """Writes all that the program printed to a new file in the directory, and returns its path."""
+        os.makedirs(directory, exist_ok=True)
+        prefix = f"{self.name}-{time.strftime('%Y%m%d-%H%M%S')}-"
+        descriptor, path = tempfile.mkstemp(".log", prefix, directory)
+        os.fchmod(descriptor, 0o644)
+        with open(descriptor, "w", encoding="utf-8", errors="replace") as file:
+            print(*self.stdout, *(f"stderr: {line}" for line in self.stderr), *self.failures, sep="\n", file=file)
+        return path
+
     def output(self):
         """Returns the end of what the program printed, without the points that passed."""
         stdout = [line for line in self.stdout if not line.startswith("ok ")]
@@ -122,7 +139,7 @@ def print_as_tap(results):
     for number, result in enumerate(results, 1):
         if result.failures:
             print(f"not ok {number} - {result.name}")
-            print(*(f"# {line}" for line in result.output() + result.failures), sep="\n")
+            print(*(f"# {line}" for line in result.stdout + result.stderr + result.failures), sep="\n")
         else:
             print(f"ok {number} - {result.name}" + ("" if result.passed else f" # SKIP {result.skips[0]}"))
     print(f"1..{len(results)}")
@@ -141,7 +158,20 @@ def print_skips(results, not_started):
     return sum(map(len, skipped.values()))
 
 
+def print_cpu_times(results):
+    """Prints the CPU time of each test by name, and then the tests that cost most."""
+    print("\nCPU seconds of each test, including its daemons:")
+    cells = [f"{result.cpu_seconds:7.1f} {result.name:32}" for result in sorted(results, key=lambda one: one.name)]
+    for start in range(0, len(cells), 3):
+        print("".join(cells[start : start + 3]).rstrip())
+    if len(results) > COSTLIEST_SHOWN:
+        print(f"\nThe tests took {sum(result.cpu_seconds for result in results):.0f} CPU seconds. These cost most:")
+        for result in sorted(results, key=lambda one: -one.cpu_seconds)[:COSTLIEST_SHOWN]:
+            print(f"{result.cpu_seconds:7.1f} {result.name}")
+
+
 def print_summary(results, arguments):
+    print_cpu_times(results)
     failed = [result for result in results if result.failures]
     for result in failed:
         print(f"\noutput of {result.name}:", *(f"  {line}" for line in result.output()), sep="\n")
@@ -155,6 +185,8 @@ def print_summary(results, arguments):
     for result in failed:
         print(f"FAILED {result.name}:", *(f"  {failure}" for failure in result.failures), sep="\n")
         seed = f" --seed {result.seed}" if result.seed else ""
+        if arguments.keep:
+            print(f"  log: {result.save(arguments.keep)}")
         if result.name != MESON:
             print(f"  replay: tests/run.sh{option}{seed} {result.name}")
     print(
@@ -170,6 +202,7 @@ def main():
     parser.add_argument("--tap", action="store_true", help="print one TAP point per program instead")
     parser.add_argument("--expect", nargs="+", required=True, metavar="NAME", help="the tests that were started")
     parser.add_argument("--not-started", nargs="*", default=[], metavar="NAME", help="count these as skipped")
+    parser.add_argument("--keep", metavar="DIRECTORY", help="save the whole output of each failed test there")
     parser.add_argument("--logs", nargs="+", required=True, metavar="FILE")
     arguments = parser.parse_args()
     results = read_results(arguments)

@@ -13,7 +13,7 @@
 # Tests run concurrently. Under root, each test gets its own mount namespace, so that the processes of other tests
 # cannot keep its mounts in use.
 #
-# With OVER_ETCD=plain or OVER_ETCD=tls, the store is kept in three etcd members and an object store (etcd.sh), and
+# With OVER_ETCD=plain or OVER_ETCD=tls, the store is kept in etcd and an object store (etcd.sh), and
 # OVER_ETCD_OPTIONS holds additional mount options. With OVER_ETCD=no-s3, large values are stored in etcd too.
 #
 # However the test ends, the exit trap stops its daemons by process ID and removes its mounts. A watchdog does the same
@@ -109,8 +109,17 @@ is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
 # has_nodes NAME: succeeds if the store has nodes. Over etcd it reports NAME as skipped and fails.
 has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }
 
-# scaled COUNT: prints COUNT divided by $SMALLER, rounded up. The runs over etcd set SMALLER to do fewer rounds.
-scaled() { echo $((($1 + ${SMALLER:-1} - 1) / ${SMALLER:-1})); }
+# sized SMALL FULL: prints SMALL in the tiers that CI runs, which set QUICK, and FULL otherwise. Python has sizes.py.
+sized() { if [ -n "${QUICK-}" ]; then echo "$1"; else echo "$2"; fi; }
+
+# scaled COUNT: prints a quarter of COUNT in those tiers, rounded up. The runs over etcd set SMALLER, another divisor.
+scaled() {
+  local divisor=${SMALLER:-$(sized 4 1)}
+  echo $((($1 + divisor - 1) / divisor))
+}
+# sampled COMMAND...: runs one of several independent cases. Those tiers run only every fourth, and $SEED chooses which.
+sampled_cases=0
+sampled() { (((sampled_cases++ - SEED) % $(sized 4 1) != 0)) || "$@"; }
 # at_full_size NAME: succeeds unless SMALLER is set. Otherwise it reports NAME as skipped and fails.
 at_full_size() { [ -z "${SMALLER-}" ] || ! skip "$1" "takes thousands of requests: run it without SMALLER"; }
 
@@ -361,9 +370,10 @@ on_exit() {
   trap - EXIT
   if [ "${finished-}" != yes ]; then
     diag "ended early with status $status"
-    [ ! -e "$work/log" ] || diag "$(tail -20 "$work/log")"
     status=1
   fi
+  # The report shows the end of standard error, and keeps all of it.
+  [[ $status -eq 0 || ! -e $work/log ]] || tail -c 4M "$work/log" | sed 's/^/# log: /' >&2
   clean_up
   exit "$status"
 }
@@ -382,11 +392,7 @@ finish() {
   fi
   finished=yes
   printf '1..%d\n' "$points"
-  if [ "$failures" -gt 0 ]; then
-    [ ! -e "$work/log" ] || diag "log: $(tail -30 "$work/log")"
-    exit 1
-  fi
-  exit 0
+  exit $((failures > 0))
 }
 
 # A test that hangs in the mount cannot run its exit trap. This watchdog unblocks the test by killing its daemons.
@@ -612,7 +618,7 @@ disturb_nodes() {
 if is_over_etcd; then
   # shellcheck source=tests/lib/etcd.sh
   . "$top/tests/lib/etcd.sh"
-  if [ "$OVER_ETCD" = tls ]; then start_etcd tls users; else start_etcd; fi || exit 1
+  if [ "$OVER_ETCD" = tls ]; then start_etcd any tls users; else start_etcd any; fi || exit 1
   [ "$OVER_ETCD" = no-s3 ] || start_s3 "$OVER_ETCD" || exit 1
   store_options=$(etcd_options)${OVER_ETCD_OPTIONS:+,$OVER_ETCD_OPTIONS}
 fi

@@ -23,13 +23,14 @@ report() {
 }
 before=0
 mkdir "$mnt/own" "$work/own"
-report "owner" < <(bash "$work/programs.sh" "$mnt/own" "$work/own" "${FILES:-1000}" 2>&1)
+report "owner" < <(bash "$work/programs.sh" "$mnt/own" "$work/own" "${FILES:-$(sized 100 1000)}" 2>&1)
 if [ "$(id -u)" -eq 0 ]; then
   before=$points
   mkdir "$mnt/user" "$work/user"
   chown 65534:65534 "$mnt/user" "$work/user"
   report "user" \
-    < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" 400 2>&1)
+    < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" \
+      "$(sized 100 400)" 2>&1)
 else
   skip "the programs work for a second, ordinary user" "only root can become somebody else"
 fi

@@ -90,14 +90,15 @@ is "$(ask releases/2/k "$resolved")" 2 "or none has"
 
 # ---- Depth ----
 
-deep=$(printf 'level/%.0s' {1..300})
+levels=$(sized 120 300)
+deep=$(printf 'level/%.0s' $(seq "$levels"))
 mkdir -p "deep/$deep" && echo bottom >"deep/${deep}f"
 q snapshot create deep "$mnt" >/dev/null
-with_few_descriptors() { ulimit -n 200 && "$QUORUMFS" "$@"; }
+with_few_descriptors() { ulimit -n "$(sized 100 200)" && "$QUORUMFS" "$@"; }
 for command in undelete "undelete --at deep" "restore --at deep"; do
   rm -rf deep
   # shellcheck disable=SC2086
-  passes "$command needs no descriptor for each of 300 levels" with_few_descriptors $command deep
+  passes "$command needs no descriptor for each of $levels levels" with_few_descriptors $command deep
   is "$(cat "deep/${deep}f")" bottom "and reaches the bottom"
 done
 

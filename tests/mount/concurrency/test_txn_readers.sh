@@ -6,7 +6,7 @@ request_timeout_ms=60000
 mount_store || exit 1
 mkdir "$mnt/read" "$mnt/changed"
 play() { python3 "$top/tests/mount/concurrency/transfers.py" "$1" "$QUORUMFS" "$(scaled "${ROUNDS:-200}")" "${@:2}"; }
-export top SEED SMALLER ROUNDS
+export top SEED ROUNDS
 passes "racing readers see no old value after a new one" play readers "$mnt/read"{,,}
 passes "transactions end among renames, overwrites and removals" play rivals "$mnt/changed"{,,}
 finish

@@ -120,17 +120,17 @@ while_running() { # NAME COMMAND...
   within 60 more_rows_than "$rows"
   is $? 0 "$name: status counts the repaired rows"
 }
-while_running "database partly overwritten with random bytes" garbage "$db"
-while_running "database truncated" truncate -s 20000 "$db"
-while_running "database deleted" rm "$db"
-while_running "database replaced by an older copy" \
+sampled while_running "database partly overwritten with random bytes" garbage "$db"
+sampled while_running "database truncated" truncate -s 20000 "$db"
+sampled while_running "database deleted" rm "$db"
+sampled while_running "database replaced by an older copy" \
   bash -c "cp '$work/old.db' '$store/node-2/x' && mv '$store/node-2/x' '$db'"
-while_running "database overwritten by an older copy" cp "$work/old.db" "$db"
+sampled while_running "database overwritten by an older copy" cp "$work/old.db" "$db"
 # Damage replica.db-data, the file that holds the data of large values.
-while_running "data file partly overwritten with random bytes" garbage "$db-data"
-while_running "data file truncated" truncate -s 70000 "$db-data"
-while_running "data file deleted" rm "$db-data"
-while_running "data file overwritten by an older copy" cp "$work/old.data" "$db-data"
+sampled while_running "data file partly overwritten with random bytes" garbage "$db-data"
+sampled while_running "data file truncated" truncate -s 70000 "$db-data"
+sampled while_running "data file deleted" rm "$db-data"
+sampled while_running "data file overwritten by an older copy" cp "$work/old.data" "$db-data"
 # The damage above may all be salvaged. A replica is certainly unusable only without any copy of its metadata.
 "$QUORUMFS" nodes "$mnt" 2 down >/dev/null
 random_bytes 400K | dd of="$db" bs=4096 conv=notrunc status=none
@@ -178,12 +178,13 @@ while_stopped() { # NAME COMMAND...
   load
   recovers "$name" 0
 }
-while_stopped "database corrupted while unmounted" garbage "$db"
-while_stopped "database truncated while unmounted" truncate -s 20000 "$db"
-while_stopped "database deleted while unmounted" rm "$db"
-while_stopped "data file deleted while unmounted" rm "$db-data"
-while_stopped "data file overwritten by an older copy while unmounted" cp "$work/old.data" "$db-data"
-while_stopped "database overwritten by an older copy while unmounted" bash -c "rm -f '$db'-*; cp '$work/old.db' '$db'"
+sampled while_stopped "database corrupted while unmounted" garbage "$db"
+sampled while_stopped "database truncated while unmounted" truncate -s 20000 "$db"
+sampled while_stopped "database deleted while unmounted" rm "$db"
+sampled while_stopped "data file deleted while unmounted" rm "$db-data"
+sampled while_stopped "data file overwritten by an older copy while unmounted" cp "$work/old.data" "$db-data"
+sampled while_stopped "database overwritten by an older copy while unmounted" \
+  bash -c "rm -f '$db'-*; cp '$work/old.db' '$db'"
 
 # `quorumfs scrub --quick` restores missing records.
 within 60 all_up

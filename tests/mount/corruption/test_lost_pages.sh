@@ -6,7 +6,7 @@
 # loses_pages NAME LAYOUT DAMAGED OUTAGE: see lost_pages.py. FIRST_SEED and SEEDS select other damage.
 loses_pages() {
   passes "$1" python3 -B "$top/tests/mount/corruption/lost_pages.py" "$QUORUMFS" "$(mktemp -d -p "$work")" \
-    "${@:2}" "${FIRST_SEED:-0}" "${SEEDS:-3}"
+    "${@:2}" "${FIRST_SEED:-0}" "${SEEDS:-$(sized 1 3)}"
 }
 
 loses_pages "one bad disk costs nothing with two replicas" 3/2 1 none

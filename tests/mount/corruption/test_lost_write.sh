@@ -8,7 +8,7 @@ request_timeout_ms=30000
 db=$store/node-1/replica.db
 old_db=$work/old-store/node-1/replica.db
 copies=(1 2 3 4 5 6)
-PAGES=${PAGES:-3} # Number of pages that are put back, one at a time.
+PAGES=${PAGES:-$(sized 1 3)} # Number of pages that are put back, one at a time.
 
 # write_at FILE OFFSET BYTES: overwrites a range of the file with the start of $work/fresh, in a single write.
 write_at() { dd if="$work/fresh" of="$1" bs="$3" count=1 seek="$2" oflag=seek_bytes conv=notrunc status=none; }

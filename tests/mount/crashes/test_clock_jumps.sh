@@ -135,7 +135,8 @@ done
 if has_nodes "a clock jump does not purge tombstones while a node is down"; then
   clock 0
   set_state 2 down
-  passes "keys are deleted while node 2 is down" bash -c "rm '$mnt'/k0001??"
+  deleted=("$mnt"/k0001??)
+  passes "keys are deleted while node 2 is down" rm "${deleted[@]}"
   clock 8640000
   write_some 5 "clock 100 days ahead"
   within 60 is_durable
@@ -145,7 +146,8 @@ if has_nodes "a clock jump does not purge tombstones while a node is down"; then
   clock 0
   # The command fails while data is still moving back to node 2.
   passes "gc purges the tombstones when node 2 is back" within 60 "$QUORUMFS" gc "$mnt"
-  is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys reappears"
+  is "$(find "$mnt" -name 'k0001??' | grep -cxFf <(printf '%s\n' "${deleted[@]}"))" 0 \
+    "none of the deleted keys reappears"
 fi
 
 # An explicit timestamp in the far future affects only its own key.

@@ -9,7 +9,7 @@ agrees() {
     python3 "$top/tests/mount/crashes/expiry_model.py" "$work/model" "${SEED:-1} $round $1" "$2" "$mnt"
 }
 mount_store faults || exit 1
-for ((round = 1; round <= ${ROUNDS:-3}; round++)); do
+for ((round = 1; round <= ${ROUNDS:-$(sized 1 3)}; round++)); do
   node=$((round % 3 + 1))
   agrees "operations agree with the model" 200
   set_state $node crash

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 request_timeout_ms=30000
-rounds=${CRASH_ROUNDS:-3}
+rounds=${CRASH_ROUNDS:-$(sized 1 3)}
 mount_store || exit 1
 
 # Writes values of 1 to 40 repeated lines, and adds each value's number to a journal after its write has succeeded. Each

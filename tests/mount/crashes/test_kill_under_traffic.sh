@@ -3,7 +3,7 @@
 # change that was in flight has been applied either fully or not at all.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
-rounds=${KILLS:-20}
+rounds=${KILLS:-$(sized 4 20)}
 # The timeout is long, so that no operation fails on a busy machine.
 options=timeout=60000ms
 mount_store $options || exit 1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goal: a caller that is killed while it waits for a slow store harms neither the daemon nor a later write to the same
-# names, and the same holds after a timeout. The cases are in killed_callers.py. sanitize-address repeats this test.
+# names, and the same holds after a timeout. The cases are in killed_callers.py. In CI, sanitize-program runs this test.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=120000
 overwrite_wait=60s

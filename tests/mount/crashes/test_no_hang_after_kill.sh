@@ -71,7 +71,7 @@ churn_commands() { "$QUORUMFS" put "$mnt/$1" x && "$QUORUMFS" delete "$mnt/$1"; 
 repeat() { while [ ! -e "$work/stop" ]; do "$@" && echo >>"$work/cycles"; done; }
 has_cycles() { [ "$(wc -l <"$work/cycles")" -ge "$1" ]; }
 hung=0
-for ((round = 1; round <= ${KILL_ROUNDS:-10}; round++)); do
+for ((round = 1; round <= ${KILL_ROUNDS:-$(sized 3 10)}; round++)); do
   rm -f "$work/stop"
   : >"$work/cycles"
   loops=()

@@ -4,7 +4,7 @@
 # tests/lib/powerloss.c simulates the disk.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
-rounds=${POWER_ROUNDS:-4}
+rounds=${POWER_ROUNDS:-$(sized 2 4)}
 live=$work/live disk=$work/disk
 
 preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk" # Simulate a disk that loses unsynced writes.
@@ -24,7 +24,7 @@ power_fails() { # drop|torn
 # Cut the power at a random step of the store's creation. The next start must succeed, and data synced after it must
 # persist.
 bad=0
-for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
+for ((i = 0; i < ${POWER_STARTS:-$(sized 4 8)}; i++)); do
   fresh_disk
   cut=$((1 + RANDOM % 160)) kind=drop
   [ $((RANDOM % 2)) -eq 0 ] || kind=torn
@@ -56,7 +56,7 @@ random_bytes 300000 >"$work/value"
 cp "$work/value" "$mnt/value"
 unmount_store
 cp -a "$live" "$work/unmoved"
-bad=0 moves=${POWER_STARTS:-8}
+bad=0 moves=${POWER_STARTS:-$(sized 4 8)}
 for ((i = 0; i < moves; i++)); do
   rm -rf "$live" "$disk"
   cp -a "$work/unmoved" "$live"

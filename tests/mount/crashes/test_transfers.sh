@@ -11,7 +11,7 @@ preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk"
 mount_store && open_accounts "$mnt/bank" || exit 1
 
 ends=(kill drop torn)
-for ((round = 0; round < ${ROUNDS:-6}; round++)); do
+for ((round = 0; round < ${ROUNDS:-$(sized 2 6)}; round++)); do
   end=${ends[round % 3]} node=$((1 + RANDOM % 5))
   start_transfers "$mnt/bank"{,,}
   await_transfers 5 && "$QUORUMFS" nodes -q "$mnt" $node crash && await_transfers 5 &&

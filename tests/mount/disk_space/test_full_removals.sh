@@ -53,13 +53,13 @@ passes "a purge takes only a part of a node's tombstones" test "$(tail -1 <<<"$p
 has "$("$QUORUMFS" status "$mnt")" "files can still be read and deleted" "status says that files can be deleted"
 
 new_store 96m
-files create small:500 open:100 linked:100 directory:100 emptied:100
+files create "small:$(scaled 500)" {open,linked,directory,emptied}:"$(scaled 100)"
 restart
 "$QUORUMFS" nodes "$mnt" 1 down >/dev/null
 is_empty "$(files remove "$disk/other")" "the reserve serves all kinds of removal while a node is down"
 
 new_store 96m
-files create small:400
+files create "small:$(scaled 400)"
 unmount_store
 mv "$store" "$disk/original" && cp -a --sparse=always "$disk/original" "$store" && rm -r "$disk/original"
 mount_store || exit 1
@@ -68,11 +68,12 @@ is_empty "$(set -o pipefail && find "$store" -ignore_readdir_race -name replica.
 is_empty "$(files remove "$disk/other")" "that reserve serves removals"
 
 new_store 96m
-files create linked:1500
+linked=$(sized 400 1500)
+files create "linked:$linked"
 restart
 files remove "$disk/other" >/dev/null &
 remover=$!
-is_under_way() { [ "$(find "$mnt/files" -type f | wc -l)" -lt 2900 ]; }
+is_under_way() { [ "$(find "$mnt/files" -type f | wc -l)" -lt $((2 * linked - 100)) ]; }
 within 60 is_under_way
 kill_daemon
 wait "$remover"

@@ -57,8 +57,8 @@ fill_and_delete() {
   rm -f "$mnt"/more*
   within 60 again
 }
-while [ "$rounds" -lt "${ROUNDS:-6}" ] && fill_and_delete; do rounds=$((rounds + 1)); done
-is "$rounds" "${ROUNDS:-6}" "the disk can be filled and freed repeatedly"
+while [ "$rounds" -lt "${ROUNDS:-$(sized 2 6)}" ] && fill_and_delete; do rounds=$((rounds + 1)); done
+is "$rounds" "${ROUNDS:-$(sized 2 6)}" "the disk can be filled and freed repeatedly"
 passes "the other files are intact after the disk was filled repeatedly" whole
 # A node that runs out of space truncates its log, and so must the other nodes on that disk. The logs grow again when
 # space is free, so check them while the disk is full.

@@ -49,10 +49,10 @@ echo old >"$mnt/name"
 "$QUORUMFS" snapshot create kept "$mnt" >/dev/null
 rm "$mnt/name"
 echo new >"$mnt/name"
-python3 "$top/tests/lib/fill.py" "$mnt/many" 100 0 12000 >/dev/null
+python3 "$top/tests/lib/fill.py" "$mnt/many" 100 0 "$(sized 3000 12000)" >/dev/null
 fill_disk
 passes "thousands of small files can be deleted" xargs rm < <(
-  seq -f "$mnt/many/%g" 0 11999
+  seq -f "$mnt/many/%g" 0 "$(sized 2999 11999)"
   echo "$mnt/name"
 )
 rm "$disk/other"
@@ -68,7 +68,7 @@ echo third >"$mnt/name"
 is "$? $(ls "$mnt/copy")" "1 " "nor does it pass for the file before the current one"
 
 # No purge of tombstones can run while a node is down, and none can help while a snapshot keeps the files.
-for remedy in large snapshot; do
+for remedy in $(sized snapshot "large snapshot"); do
   new_store 15000
   [ $remedy != snapshot ] || "$QUORUMFS" snapshot create kept "$mnt" >/dev/null
   fill_disk

@@ -11,7 +11,9 @@ import sys
 
 import lmdb
 
-COMMITS = 20
+from sizes import scaled
+
+COMMITS = scaled(20)
 SQLITE = """
 import sqlite3, sys
 db = sqlite3.connect(sys.argv[1], timeout=60, isolation_level=None)

@@ -6,7 +6,7 @@
 . "$top/tests/lib/etcd.sh"
 unset S3_SERVER "${!AWS_@}"
 : >"$work/fault"
-start_etcd && start_s3 tls --region=eu-test-1 --faults="$work/fault" || exit 1
+start_etcd any && start_s3 tls --region=eu-test-1 --faults="$work/fault" || exit 1
 s3_options=
 etcd=$(etcd_options),timeout=${request_timeout_ms}ms
 server=s3+${s3_url%/bucket}

@@ -36,10 +36,10 @@ fi
 # ---- three hosts race while members are killed ----
 
 mount_host b && mount_host c read_leases || exit 1
-python3 "$claims" race "${JOBS:-20}" "$work"/[abc] 3>&1 >"$work/races" 2>&1 &
+python3 "$claims" race "${JOBS:-$(sized 6 20)}" "$work"/[abc] 3>&1 >"$work/races" 2>&1 &
 racers=$!
 echo $racers >>"$work/pids"
-for ((kills = 0; kills < ${KILLS:-2}; kills++)); do
+for ((kills = 0; kills < ${KILLS:-$(sized 1 2)}; kills++)); do
   # Every second victim is the leader. The next kill comes when the hosts have made progress.
   victim=$((1 + ($(etcd_leader) - 1 + kills % 2) % 3))
   kill_member $victim

@@ -4,13 +4,17 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 export QUORUMFS
-start_etcd || exit 1
+start_etcd any || exit 1
 mount_host a && mount_host b && mount_host c read_leases || exit 1
+shows_effects() { # HOST WAY
+  passes "host $1 shows the effects of another host's $2" \
+    python3 "$top/tests/mount/commands/effects.py" "$work/model" "$work/$1" "$2" "$work/a"
+  rm -r "$work/a/$2"-*
+}
+declare -A few_ways=([b]="system-call delete" [c]="put expiry")
 for host in b c; do
-  for way in system-call put delete expiry; do
-    passes "host $host shows the effects of another host's $way" \
-      python3 "$top/tests/mount/commands/effects.py" "$work/model" "$work/$host" $way "$work/a"
-    rm -r "$work/a/$way"-*
+  for way in $(sized "${few_ways[$host]}" "system-call put delete expiry"); do
+    shows_effects $host "$way"
   done
   relay_points python3 "$top/tests/mount/commands/inotify.py" "$work/$host" "$work/a"
 done

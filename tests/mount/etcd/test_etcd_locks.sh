@@ -32,7 +32,7 @@ is_held() { # FILE
 # ---- closing ----
 
 passes "a POSIX lock ends with its process, also under a read permit" locks cached
-passes "a contender is not refused a lock whose holder has closed it" locks closes "${CLOSES:-400}"
+passes "a contender is not refused a lock whose holder has closed it" locks closes "${CLOSES:-$(sized 100 400)}"
 passes "closing a duplicate keeps the lock" locks duplicate
 
 refuses_own_locks "$a"

@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-start_etcd users || exit 1
+start_etcd any users || exit 1
 export XDG_DATA_HOME=$work/data
 options=$(etcd_options),timeout=${request_timeout_ms}ms,lease=3600s
 note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }

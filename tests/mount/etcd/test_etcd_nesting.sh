@@ -18,7 +18,7 @@ mount_is_refused "$options,prefix=/a" "of another store" "a store around another
 is "$(keys_below /a) $(count_objects)" "$keys $objects" "the refused mounts left nothing in etcd or the bucket"
 passes "a prefix that only begins like another is accepted" "$QUORUMFS" with -o "$options,prefix=/a/bc" true
 
-for ((race = 0; race < ${RACES:-5}; race++)); do
+for ((race = 0; race < ${RACES:-$(sized 2 5)}; race++)); do
   create "/race$race" 2>/dev/null &
   outer=$!
   create "/race$race/inner" 2>/dev/null &

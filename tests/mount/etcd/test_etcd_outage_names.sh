@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 
-start_etcd && mount_host a || exit 1
+start_etcd any && mount_host a || exit 1
 start_server relay python3 "$top/tests/lib/relay.py" "$etcd_host" 23911:23791
 within 60 listens 23911 || exit 1
 etcd_endpoints=http://$etcd_host:23911 request_timeout_ms=1000 mount_host b || exit 1

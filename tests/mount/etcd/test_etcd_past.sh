@@ -104,7 +104,7 @@ END
 archive() { tar -b 1 --sort=name -C "$1" "${@:2}" -cf - tree; }
 archive "$a" >"$work/whole.tar"
 failed=0 complete=0 wrong=
-for ((step = 1; step <= $(stat -c %s "$work/whole.tar") / 512; step++)); do
+for ((step = 1; step <= $(stat -c %s "$work/whole.tar") / 512; step += $(sized 3 1))); do
   past=$(present a)
   if ! archive "$past" --checkpoint=1 --checkpoint-action="exec=sh $work/at-checkpoint $step $(next_revision)" \
     >"$work/past.tar" 2>"$work/errors"; then

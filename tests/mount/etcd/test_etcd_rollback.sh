@@ -127,7 +127,7 @@ etcd_ctl compact "\$(etcd_ctl put /other x -w json | jq .header.revision)" >/dev
 END
 plant "$a/app" && described=$(describe "$a/app") && good=$(present) && spoil "$a/app" || exit 1
 unchanged=0 complete=0 wrong=
-for ((lookup = 1; ; lookup += 20 + RANDOM % 20)); do
+for ((lookup = 1; ; lookup += $(sized 100 20) + RANDOM % 20)); do
   spoiled=$(describe "$a/app")
   QFS_LOOKUP_AT=$lookup QFS_LOOKUP_RUNS="sh $work/compact" LD_PRELOAD=$work/stepfault.so \
     "$QUORUMFS" restore -q --at "$good" "$b/app" 2>"$work/errors"

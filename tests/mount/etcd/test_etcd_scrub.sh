@@ -35,7 +35,7 @@ churn() {
 churn &
 writer=$!
 results=
-for ((i = 0; i < ${SCRUBS:-5}; i++)); do results+=$("$QUORUMFS" scrub "$a")$'\n'; done
+for ((i = 0; i < ${SCRUBS:-$(sized 2 5)}; i++)); do results+=$("$QUORUMFS" scrub "$a")$'\n'; done
 scrub_until_collected() { results+=$("$QUORUMFS" scrub "$a")$'\n' && host_shows a '.blobs_collected > 2'; }
 within 120 scrub_until_collected
 touch "$work/stop"

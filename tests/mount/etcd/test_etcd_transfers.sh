@@ -9,10 +9,10 @@ start_etcd && mount_host a && mount_host b && open_accounts "$work/a/bank" || ex
 
 mkdir "$work/a/read"
 passes "readers on both hosts see no old value after a new one" \
-  python3 "$top/tests/mount/concurrency/transfers.py" readers "$QUORUMFS" 40 "$work"/{a,b}/read
+  python3 "$top/tests/mount/concurrency/transfers.py" readers "$QUORUMFS" "$(scaled 40)" "$work"/{a,b}/read
 
 passes "transactions end among renames of their keys on both hosts" \
-  python3 "$top/tests/mount/concurrency/transfers.py" rivals "$QUORUMFS" 100 "$work"/{a,a,b}/read
+  python3 "$top/tests/mount/concurrency/transfers.py" rivals "$QUORUMFS" "$(scaled 100)" "$work"/{a,a,b}/read
 
 start_transfers "$work"/{a,b,a,b}/bank
 await_transfers 10 && kill_member "$(etcd_leader)" && await_transfers 10

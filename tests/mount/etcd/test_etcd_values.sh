@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 
-start_etcd || exit 1
+start_etcd any || exit 1
 options=gc_delay=3s,history=0
 a=$work/a b=$work/b MIB=$((1 << 20))
 count_keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1/" | grep -c .; }

@@ -26,6 +26,7 @@ import time
 import traceback
 
 import io_uring
+from sizes import sized
 from timed import TIMED
 
 CASES = []
@@ -641,7 +642,7 @@ def scramble(a, b):
 
     def work(top, worker):
         draw = random.Random(f"{SEED} {worker}")
-        for _ in range(int(os.environ.get("SCRAMBLE_STEPS", 60))):
+        for _ in range(int(os.environ.get("SCRAMBLE_STEPS", sized(15, 60)))):
             with contextlib.suppress(FileNotFoundError, FileExistsError):
                 if draw.random() < 0.1:
                     os.rename(*(top / name for name in draw.sample("de", 2)))

@@ -6,6 +6,8 @@ import os
 import random
 import sys
 
+from sizes import scaled
+
 libc = ctypes.CDLL("libc.so.6", use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long]
 libc.copy_file_range.argtypes = [
@@ -108,7 +110,7 @@ os.chdir(sys.argv[1])
 for flags, name in ((os.O_RDWR, "O_RDWR"), (os.O_WRONLY, "O_WRONLY")):
     for seed in range(6):
         max_offset = (2000, 100000, 600000)[seed % 3]
-        wrong = exercise("random", flags, seed, 150 // int(os.environ.get("SMALLER", 1)), max_offset)
+        wrong = exercise("random", flags, seed, scaled(150), max_offset)
         point(wrong == "", "content, size and holes match the model with %s, seed %d %s" % (name, seed, wrong))
 
 fd = os.open("f", os.O_RDWR | os.O_CREAT, 0o644)

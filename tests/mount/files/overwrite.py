@@ -11,6 +11,8 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
+from sizes import scaled
+
 OVERWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 HANG_SECONDS = 120
 PR_SET_NO_NEW_PRIVS = 38
@@ -179,7 +181,7 @@ def refused_truncations():
 
 
 def races():
-    rounds = 400 // int(os.environ.get("SMALLER", 1))
+    rounds = scaled(400)
     halves = [b"a" * 3, b"b" * 50, b"c" * 3000, b"d" * 9000]
     write(halves[0] * 2)
     with ThreadPoolExecutor(8) as pool:
@@ -206,7 +208,7 @@ def races_on_an_empty_file():
 
 def buffered_races():
     """Python and stdio write a value that is larger than their buffers in several calls."""
-    rounds = 20 // min(int(os.environ.get("SMALLER", 1)), 4)
+    rounds = max(scaled(20), 5)
     line_count = 30000
 
     def from_python():

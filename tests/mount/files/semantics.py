@@ -12,11 +12,12 @@ import subprocess
 import sys
 import time
 
+from sizes import scaled
+
 libc = ctypes.CDLL(None, use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long]
 top, quorumfs = sys.argv[1], sys.argv[2]
 ONE_PUT_MAX = 1044480
-SMALLER = int(os.environ.get("SMALLER", 1))
 WHOLE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 
 
@@ -242,7 +243,7 @@ def is_linux_6_6():
 
 def overwritten_once():
     """A reader that opens the file while a writer has it open reads the whole old value."""
-    size = 1000000 // SMALLER
+    size = scaled(1000000)
     old, new = b"o" * 3 * size, b"n" * size
     write("pin", old)
     writer = os.open("pin", os.O_WRONLY | os.O_APPEND)
@@ -405,7 +406,7 @@ def later_passes():
 
 def replaced_before_the_first_read():
     late = 0
-    for _ in range(300 // SMALLER):
+    for _ in range(scaled(300)):
         write("late", b"a" * 100)
         reader = os.open("late", os.O_RDONLY)
         write("late", b"b" * 300000)

@@ -3,7 +3,7 @@
 # programs, for root and an ordinary user, across remounts, and while nodes fail and return.
 # EXERCISE_SEEDS is the number of seeds of each kind (default 2), with 1,000 operations each. SEED is the first seed.
 . "$(dirname "$0")/../../lib/tap.sh"
-seeds=${EXERCISE_SEEDS:-2}
+seeds=${EXERCISE_SEEDS:-$(sized 1 2)}
 seed=$SEED
 exercise=${QUORUMFS%/*}/tests/mount/files/exercise/exercise
 chmod 755 "$work"

@@ -3,7 +3,7 @@
 # LARGE_MIB is the size of the value (default 256).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-mib=${LARGE_MIB:-256}
+mib=${LARGE_MIB:-$(sized 32 256)}
 free_kib=$(df --output=avail -k "$work" | tail -1)
 if [ "$free_kib" -lt $((mib * 12 * 1024)) ]; then
   skip "a large value" "needs $((mib * 12)) MiB of disk, there are $((free_kib / 1024))"

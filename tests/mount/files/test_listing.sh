@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Goal: a very large directory is listed completely, without duplicates and in constant memory, even while entries are
 # added and removed. rm -rf of the directory misses nothing. ENTRIES is the number of keys (default 12,000).
-entries=${ENTRIES:-12000}
 . "$(dirname "$0")/../../lib/tap.sh"
+entries=${ENTRIES:-$(sized 3000 12000)}
 request_timeout_ms=30000
 inode_cache=$((entries < 2500 ? 1000 : entries < 50000 ? entries * 2 / 5 : 20000))
 load_store "$entries" || exit 1

@@ -250,7 +250,7 @@ is "$(find "$mnt/nested" | sort)" "$nested" "the result of the concurrent rename
 rm -rf "$mnt/nested"
 
 # Rename a tree of $NAMES keys (default 10,000).
-names=${NAMES:-10000}
+names=${NAMES:-$(sized 1000 10000)}
 mkdir "$mnt/many"
 for ((i = 0; i < names / 100; i++)); do
   mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done)

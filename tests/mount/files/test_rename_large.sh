@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Goal: a directory with many entries is renamed like one with ten, and it is complete under one name after kill -9 at
 # any time. NAMES is the number of entries. The times are reported but not checked.
-names=${NAMES:-10000}
 . "$(dirname "$0")/../../lib/tap.sh"
+names=${NAMES:-$(sized 1000 10000)}
 request_timeout_ms=20000
 mount_store || exit 1
 python3 - "$mnt" "$names" "$(scaled 101)" <<'END'

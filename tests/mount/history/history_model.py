@@ -19,10 +19,12 @@ import tempfile
 import threading
 import time
 
+from sizes import sized
+
 
 MOUNT, QUORUMFS, COMMAND, SAVED = sys.argv[1:]
 SNAPSHOTS = f"{MOUNT}/.quorumfs/snapshots"
-STEPS_PER_SNAPSHOT = 100
+STEPS_PER_SNAPSHOT = sized(25, 100)
 NAMES = "abcdef"
 
 
@@ -116,7 +118,7 @@ def write(saved):
     for writer in writers:
         writer.start()
     made = {}
-    for i in range(len(saved), len(saved) + 8):
+    for i in range(len(saved), len(saved) + sized(3, 8)):
         # The snapshot is taken when the writers have done about half of their next steps.
         middle_step = (i - len(saved)) * STEPS_PER_SNAPSHOT + STEPS_PER_SNAPSHOT // 2
         for writer in writers:

@@ -12,8 +12,10 @@ import stat
 import subprocess
 import sys
 
+from sizes import sampled, sized
+
 PROGRAM, MOUNT, PRELOAD = sys.argv[1:4]
-ROUNDS = int(os.environ.get("ROUNDS", "25"))
+ROUNDS = int(os.environ.get("ROUNDS", sized(5, 25)))
 TREE = """mkdir -p a/sub b; for f in a/1 a/2 a/sub/3 b/4 x y z; do echo "data of $f" >$f; done; ln -s x link
 echo linked >h1; ln h1 h2"""
 # Each accident names the files whose inode must survive the rollback.
@@ -178,7 +180,7 @@ def random_accident(rng):
 
 def main():
     for cases, anywhere in (ACCIDENTS, False), (CYCLES, True):
-        for title, accident, reused in cases:
+        for title, accident, reused in sampled(cases):
             check(title, accident, reused, anywhere)
     problems = []
     for number in range(ROUNDS):

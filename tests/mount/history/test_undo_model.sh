@@ -6,7 +6,7 @@
 overwrite_wait=60s
 request_timeout_ms=30000
 export top
-rounds=${ROUNDS:-8}
+rounds=${ROUNDS:-$(sized 2 8)}
 model() { python3 "$top/tests/mount/history/undo_model.py" "$mnt" "$QUORUMFS" "$work" "$@"; }
 # The model advances this clock in place of the pauses between removals.
 printf '%-31d\n' 0 >"$work/clock"

@@ -4,7 +4,7 @@
 #   CATCHUP_STORES="1000 1000000" CATCHUP_KEYS=10000 tests/mount/nodes/test_catchup.sh
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-keys=${CATCHUP_KEYS:-2000}
+keys=${CATCHUP_KEYS:-$(sized 500 2000)}
 load=${QUORUMFS%/*}/tests/bench/load
 [ -x "$load" ] || { echo "Bail out! $load does not exist"; exit 1; }
 
@@ -60,7 +60,7 @@ three_copies() {
 }
 
 declare -A messages_of
-for stored in ${CATCHUP_STORES:-1000 40000}; do
+for stored in ${CATCHUP_STORES:-1000 $(sized 10000 40000)}; do
   store=$work/store-$stored
   diag "$stored keys: loaded $("$load" "$store" 5 3 "$stored")"
   mount_store history=0 || exit 1 # An automatic snapshot would be one more record that the node misses.

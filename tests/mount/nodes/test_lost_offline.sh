@@ -4,14 +4,14 @@
 # overwritten and deleted, without any action by the operator. (An empty directory then waits for `nodes replace`.)
 #
 # By default, each way of ending the daemon is combined with each kind of loss, and each pair of nodes is lost at least
-# twice. LOSSES=all tries every combination of ending, kind of loss and pair.
+# twice, or once in CI. LOSSES=all tries every combination of ending, kind of loss and pair.
 #
 # By default the daemon ends after it reports that all writes are durable. TIMED=1 tests the documented times instead,
 # which a slow machine can miss: an unmount directly after the last write, and a kill three seconds after it.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 # A round tries each kind of loss on another pair. Ten rounds give each kind all ten pairs.
-rounds_per_way=2
+rounds_per_way=$(sized 1 2)
 [ "${LOSSES-}" != all ] || rounds_per_way=10
 live=$work/live disk=$work/disk
 kinds=(gone empty older)

@@ -4,7 +4,7 @@
 # 1200).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-keys=${QFS_RESIZE_KEYS:-1200}
+keys=${QFS_RESIZE_KEYS:-$(sized 300 1200)}
 wait_s=$((180 + keys / 200))
 
 # keys.py COMMAND DIRECTORY N: creates the keys, checks them, or writes continuously and records the acknowledged

@@ -25,6 +25,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from sizes import scaled
 from verdict import Fault, Unjudged, expect, require
 
 QUORUMFS, WORK, SEED = os.environ["QUORUMFS"], Path(os.environ["work"]), os.environ["SEED"]
@@ -290,7 +291,9 @@ def run_job(trial_class, options, job):
 def search(trial_class, promise, histories, jobs=1):
     """The main program of a search. It reports one test point, which is named `promise`."""
     parser = argparse.ArgumentParser(description=sys.modules["__main__"].__doc__)
-    parser.add_argument("--histories", type=int, default=os.environ.get("HISTORIES", histories), help="run this many")
+    parser.add_argument(
+        "--histories", type=int, default=os.environ.get("HISTORIES", scaled(histories)), help="run this many"
+    )
     parser.add_argument("--seconds", type=float, help="start histories for this long instead")
     parser.add_argument("--first", type=int, default=0, help="the number of the first history of $SEED")
     parser.add_argument("--jobs", type=int, default=jobs, help="the number of histories that run at once")

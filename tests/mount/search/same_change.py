@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 import harness
 from harness import ETCD_OPTIONS, QUORUMFS, WORK, must
+from sizes import sized
 
 USER = 65534
 FUTURE = 17 * 10**18  # Later than the store's clock.
@@ -266,7 +267,7 @@ def main():
             if not is_root and (STATES[name].user or STATES[name].needs_root):
                 print(f"ok - {name} # SKIP needs root")
                 continue
-            depth = options.depth or (2 if name in PAIRED[: 1 if ETCD_OPTIONS else None] else 1)
+            depth = options.depth or (sized(1, 2) if name in PAIRED[: 1 if ETCD_OPTIONS else None] else 1)
             sequences = [s for length in range(1, depth + 1) for s in itertools.product(STEPS, repeat=length)]
             tops = [mount.path / f"{index}-{number}" for number in range(len(sequences))]
             results = list(pool.map(compare, tops, itertools.repeat(name), sequences))

@@ -20,6 +20,7 @@ import time
 
 import harness
 from harness import KIB, LIBC, QUORUMFS, SEED
+from sizes import sized
 from verdict import Fault, expect
 
 # The limits of compression, references in the log, slots, tails, patches, chunks, streams and requests.
@@ -75,7 +76,7 @@ def fixed_jobs():
     sequences = [sequence for length in (1, 2) for sequence in itertools.product(BASIC, repeat=length)]
     sequences += list(itertools.product(BASIC, repeat=3))[::8]
     sequences += [(BASIC[1], other) for other in OTHER]
-    yield from zip(itertools.cycle(ENDINGS[:2]), sequences)
+    yield from zip(itertools.cycle(ENDINGS[:2]), sequences[:: sized(5, 1)])
 
 
 def random_operation(chance):

@@ -7,5 +7,5 @@ request_timeout_ms=120000
 chmod 755 "$work" && mkdir "$work/plain" && cp "$QUORUMFS" "$work/quorumfs" && mount_store allow_other || exit 1
 QUORUMFS=$work/quorumfs
 search racing_scripts 30 "$work/plain" # This checks the model.
-search racing_scripts "${ROUNDS:-100}" "$mnt"
+search racing_scripts "${ROUNDS:-$(sized 25 100)}" "$mnt"
 finish

@@ -1,7 +1,7 @@
 """Searches short histories for an undo command that gives a wrong result.
 
 Run it through test_undo_search.sh or test_etcd_undo_search.sh, which pass on their arguments. Without HISTORY, --depth
-or --random, it tries the fixed set of `tests/run.sh --full`.
+or --random, it tries the fixed set of `tests/run.sh --release`.
 
 Each command gets its own copy of a history (undo_operations.py), and undo_oracle.py judges the result. A command may
 refuse, unless it is a row of the guide's table and the accident stands alone. If it offers other commands, they must
@@ -27,6 +27,7 @@ from pathlib import Path
 import harness
 import undo_oracle as oracle
 from harness import ETCD_OPTIONS, QUORUMFS, SEED, WORK, must
+from sizes import scaled
 from undo_operations import CHANGES, FIRST_FILES, OPERATIONS, REHEARSED, SNAPSHOTS, set_up
 from undo_oracle import File, Wrong, look, require
 
@@ -459,7 +460,7 @@ def main():
         histories += random_histories(options.random, [3, 4, 5])
     else:
         histories = parse(REGRESSIONS + [accident for accidents in GUIDE.values() for accident in accidents])
-        histories += all_histories(1) + random_histories(10 if ETCD_OPTIONS else 20, [2, 2, 3])
+        histories += all_histories(1) + random_histories(scaled(10 if ETCD_OPTIONS else 20), [2, 2, 3])
     histories = [history for history in dict.fromkeys(histories) if re.search(options.match, " ".join(history))]
     if not histories:
         parser.error("no history matches")

@@ -12,6 +12,8 @@ import signal
 import subprocess
 import sys
 
+from sizes import sampled
+
 PROGRAM, MOUNT, PRELOAD = sys.argv[1:4]
 INTRUDER = 5001
 RENAME_EXCHANGE = 2
@@ -129,7 +131,7 @@ def check(arguments, accident):
     pauses, problems = attempt(arguments, accident, 0)
     if pauses < 15:
         problems.append(f"only {pauses} pauses")
-    for at in range(1, pauses + 1):
+    for at in sampled(range(1, pauses + 1)):
         problems += attempt(arguments, accident, at)[1]
     report(f"{arguments}: another user gains nothing at any step", problems)
 

@@ -87,7 +87,7 @@ fails_with 1 "the user who mounted the store may use timestamps" \
   "only the user who mounted the store may use the highest timestamps" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/own" x --timestamp 18446744073709551615
 SEED=$SEED
-is_empty "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-150}" \
+is_empty "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-$(sized 40 150)}" \
   "$SEED" 2> >(sed 's/^/# /' >&2))" "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
 mkdir -m 700 "$mnt/closed"
 mkfifo -m 666 "$work/seen"

@@ -53,11 +53,25 @@ is "$(summary 'not ok 1 # TODO why\n1..1')" "0 passed, 1 failed, 1 skipped" "oth
 is "$(summary 'ok 1\n# tolerated: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 skipped" \
   "other tiers refuse tolerated samples"
 
+# The test burns CPU time only in a process that has left it, as a daemon does.
+python3 "$top/tests/lib/count_cpu.py" bash -c '(python3 -c "import time
+while time.process_time() < 0.3: pass" & echo $! >"$0"); while [ -e "/proc/$(cat "$0")" ]; do sleep 0.05; done; exit 3' \
+  "$work/orphan" 2>"$work/stderr"
+is $? 3 "count_cpu.py passes on the status of its test"
+jq -nc --rawfile stderr "$work/stderr" \
+  '{name: "t", result: "FAIL", stdout: "ok 1 - early\nnot ok 2\n1..2", stderr: $stderr}' >"$work/log.json"
+said=$(python3 "$top/tests/lib/report.py" --logs "$work/log.json" --expect t --keep "$work/kept")
+passes "the report shows the CPU time of a test's detached processes" \
+  awk '$2 == "t" && $1 >= 0.3 { found = 1 } END { exit !found }' <(echo "$said")
+passes "the whole output of a failed test is kept" grep -qx 'ok 1 - early' "$work"/kept/t-*.log
+script_ends 1 "a script with a failed check fails" 'echo "from the daemon" >>"$work/log"; not_ok second'
+has "$(cat "$work/output")" "from the daemon" "its output has the log of its daemon"
+
 # This meson fails while it writes the second of three results.
 mkdir "$work/bin" "$work/meson-logs"
 cat >"$work/bin/meson" <<'END'
 #!/bin/sh
-printf '%s\n%s' '{"name": "a", "result": "OK", "stdout": "ok 1\n1..1"}' '{"name": "b' >"$3/meson-logs/$6.json"
+printf '%s\n%s' '{"name": "a", "result": "OK", "stdout": "ok 1\n1..1"}' '{"name": "b' >"$3/meson-logs/$6-python3.json"
 echo "OSError: No space left on device" >&2
 exit 2
 END

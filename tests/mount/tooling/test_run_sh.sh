@@ -19,6 +19,9 @@ is "$(listed 'mount-*' | grep -c mount-harness)" 0 "a wildcard that matches defa
 for test in mount-bench tests/mount/tooling/test_bench.sh; do
   fails_with 2 "sudo tests/run.sh --system mount-bench" "$test prints its command" tests/run.sh "$test"
 done
+fails_with 2 "tests/run.sh --release sim-mutations" "a test of --release prints its command" tests/run.sh sim-mutations
+is_empty "$(set -o pipefail && tests/run.sh --full --list | matching -vxFf <(tests/run.sh --release --list))" \
+  "--release has every test of --full"
 fails_with 2 "there is no test" "an unknown name is refused" tests/run.sh mount-absent
 fails_with 2 "no such file" "an unknown path is refused" tests/run.sh tests/test_absent.sh
 fails_with 2 "there is no test" "a file that is no test is refused" tests/run.sh tests/lib/tap.sh
