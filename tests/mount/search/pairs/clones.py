@@ -121,12 +121,12 @@ def write_later(world, path):
 
 
 def check_merge(world, name):
-    """Changes the key in both stores. The later change must win."""
+    """Changes the key in both stores. The later change must win, unless a crash has put a clock ahead."""
     mirrored = world.mirror / "top" / name
     write_later(world, world.top / name)
     later = write_later(world, mirrored)
     result = world.run("copy", "--merge", world.root, world.mirror)
-    if has_succeeded(world, result, is_atomic=False):
+    if has_succeeded(world, result, {"target-differs": world.was_killed}, is_atomic=False):
         require(mirrored.read_text() == later, "the earlier change wins a merge", name)
     write_later(world, world.top / name)  # The next copy finds no change of the mirror's own.
 

@@ -10,18 +10,6 @@ KnownFault = collections.namedtuple("KnownFault", "description kind applies remo
 
 KNOWN_FAULTS = [
     KnownFault(
-        "exchanged files share a timestamp",
-        "(call swap|restore (restore|time)) gives one timestamp to two values",
-        lambda world: world.label == "call swap" or world.result.json().get("renamed"),
-        removed_by="choosing a second timestamp for RENAME_EXCHANGE",
-    ),
-    KnownFault(
-        "a file that is renamed over a hard link shares its timestamp with the other names of that link",
-        "(call (edit|rename)|restore (restore|time)) gives one timestamp to two values",
-        lambda world: hard_linked(world.before),
-        removed_by="choosing a second timestamp for the file that loses a name",
-    ),
-    KnownFault(
         "restore copies the untouched name of a hard link",
         "restore (restore|time) replaces an untouched file",
         lambda world: hard_linked(world.used_mark.tree),
@@ -38,12 +26,6 @@ KNOWN_FAULTS = [
         "read_past view (has|lacks) .*",
         lambda world: world.used_mark.is_time and world.view_of(world.used_mark).parent.is_symlink(),
         removed_by="letting at/TIME exist only if the store can prove that state",
-    ),
-    KnownFault(
-        "copy lets the earlier change win after kill -9",
-        "the earlier change wins a merge",
-        lambda world: world.was_killed,
-        removed_by="failing for a name that both stores changed while a clock was ahead",
     ),
     KnownFault(
         "apply conflicts with itself when it removes several hard links of a file",
