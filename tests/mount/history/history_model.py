@@ -118,7 +118,7 @@ def write(saved):
     for writer in writers:
         writer.start()
     made = {}
-    for i in range(len(saved), len(saved) + sized(3, 8)):
+    for i in range(len(saved), len(saved) + sized(4, 8)):
         # The snapshot is taken when the writers have done about half of their next steps.
         middle_step = (i - len(saved)) * STEPS_PER_SNAPSHOT + STEPS_PER_SNAPSHOT // 2
         for writer in writers:
