@@ -2,9 +2,10 @@
  *
  * Such a listing takes one request for the entries of all its directories, and a second one if some
  * of them keep their inline data in ETCD_TAILS. The entries tell how much of that data fits into a
- * page. These reads bypass the mirror, like those of past.c, which serves GET.
+ * page. Like those of past.c, which serves GET, these reads go to etcd unless the copy in memory shows
+ * the view (view_copy.h).
  */
-#include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/requests/view_copy.h"
 
 #include <string.h>
 
@@ -16,9 +17,13 @@ G_STATIC_ASSERT(1 + QFS_LIST_OTHERS_MAX + 1 <= ETCD_OPS_MAX);
 static void step_view(EtcdCall *call) {
   EtcdHost *host = call->host;
   if (call->request->snapshots.action == QFS_SNAPSHOTS_OPEN_VIEW) {
-    if (!etcd_mirror_confirm(&host->mirror, call->since_us))
+    const gint64 copied = etcd_view_copy_revision(host);
+    if (copied != 0 && etcd_call_is_confirmed(call))
+      call->request->snapshots.id = (guint64)copied;
+    else if (etcd_mirror_confirm(&host->mirror, call->since_us))
+      call->request->snapshots.id = (guint64)MAX(host->io.revision, host->mirror.applied);
+    else
       return;
-    call->request->snapshots.id = (guint64)MAX(host->io.revision, host->mirror.applied);
   }
   etcd_call_answer(call, QFS_OK);
 }
@@ -36,6 +41,7 @@ typedef struct {
 
 typedef struct {
   EtcdCall call;
+  EtcdViewCopy copied;
   EtcdFuture *entries, *tails;
   GArray *gaps; /* Gap, in the order of pages and names. NULL until the entries have arrived. */
 } List;
@@ -162,8 +168,42 @@ static const EtcdReply *await_read(List *list, EtcdFuture **future, EtcdTxn *(*a
   return NULL;
 }
 
+/* Reads only the first page, because the others would save no round trip. */
+static void read_copy(List *list) {
+  g_assert(list->copied.files != NULL);
+  EtcdCall *call = &list->call;
+  QfsListRequest *page = &call->request->list;
+  const EtcdMemoryCopy *copy = &call->host->mirror.copy;
+  const EtcdKey table = etcd_directory_table(ETCD_ENTRIES, call->request->key);
+  const EtcdKey after = etcd_join(table.text, page->after != NULL ? page->after : "");
+  const EtcdSlot *slot = etcd_copy_next(copy, table.text, after.text);
+  for (gsize bytes = 0;
+       slot != NULL && list->copied.files->len < page->limit && bytes < QFS_LIST_VALUES_BYTES;
+       slot = etcd_copy_next(copy, table.text, slot->key)) {
+    const QfsRecord *entry = etcd_view_copy_add(&list->copied, call, slot);
+    if (entry == NULL)
+      return;
+    bytes += qfs_record_memory(entry);
+  }
+  page->more = slot != NULL;
+}
+
+static void list_from_copy(List *list) {
+  EtcdCall *call = &list->call;
+  if (call->request == NULL || !etcd_view_copy_require_shown(&list->copied, call))
+    return;
+  call->request->list.entries = g_steal_pointer(&list->copied.files);
+  etcd_call_answer(call, QFS_OK);
+}
+
 static void step_list(EtcdCall *call) {
   List *list = (List *)call;
+  if (list->copied.files == NULL && list->gaps == NULL && etcd_view_copy_begin(&list->copied, call))
+    read_copy(list);
+  if (list->copied.files != NULL) {
+    list_from_copy(list);
+    return;
+  }
   const char *corrupt = NULL;
   const EtcdReply *reply;
   if (list->gaps == NULL) {
@@ -184,6 +224,7 @@ static void step_list(EtcdCall *call) {
 
 static void clear_list(EtcdCall *call) {
   List *list = (List *)call;
+  etcd_view_copy_clear(&list->copied);
   etcd_drop(&list->entries);
   etcd_drop(&list->tails);
   g_clear_pointer(&list->gaps, g_array_unref);

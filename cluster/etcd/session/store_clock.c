@@ -9,6 +9,8 @@
 #define ANSWER_TIMEOUT_US (500 * 1000)
 /* A session reports the skew of its wall clock again when that has changed by this much. */
 #define SKEW_CHANGE_US (500 * 1000)
+/* A host that may only read takes a sample for the present time if it is provably at most this old. */
+#define RECENT_US (8 * G_USEC_PER_SEC)
 #define LOOK_US (50 * 1000)
 /* The most by which a wall clock that starts the store's clock may be ahead of etcd's. */
 #define WALL_LEAD_MAX_S (15 * 60)
@@ -65,6 +67,8 @@ gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock) {
 }
 
 gboolean etcd_store_clock_is_ready(const EtcdStoreClock *clock) {
+  if (mirror_of(clock)->io->may_only_read)
+    return clock->was_set;
   return clock->session->id == 0 || clock->is_full || etcd_store_clock_is_known(clock);
 }
 
@@ -229,6 +233,11 @@ static gint64 own_offset_us(const EtcdStoreClock *clock) {
   return wall_offset_us(clock);
 }
 
+/* Returns the time within which a session writes its next sample or ends, while etcd is up. */
+static gint64 sample_life_us(const EtcdStoreClock *clock) {
+  return PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC;
+}
+
 /* Estimates the offset when no host has answered ("Unanswered questions" in store_clock.h), and
  * returns the sample that supports the estimate. If there is no such sample, returns NULL and
  * leaves *offset_us, which holds the host's own offset, unchanged. */
@@ -243,8 +252,7 @@ static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
   if (!others->follows_source)
     return NULL;
   const Sample *source = &others->source;
-  const gint64 bound_us = PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC;
-  if (ABS(*offset_us - earliest_us(source)) <= bound_us)
+  if (ABS(*offset_us - earliest_us(source)) <= sample_life_us(clock))
     *offset_us = MAX(*offset_us, earliest_us(source));
   else
     return NULL;
@@ -262,14 +270,42 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
   clock->offset_us = offset_us;
 }
 
-/* Follows the writers' samples on a host that may only read, and so cannot ask for the time. A sample
- * lies in the past, so no key is hidden early. Without any sample the clock runs on, from the wall
- * clock at first. */
+/* Notes a read of the mirror in place of a question: a sample with a later revision was written after
+ * that read was sent. A reply can overtake the watch, so a busy host does not note every read. */
+static void note_read(EtcdStoreClock *clock) {
+  EtcdMirror *mirror = mirror_of(clock);
+  etcd_mirror_confirm(mirror, monotonic_us(clock) - RECENT_US / 2);
+  if (clock->asked_revision == 0 || mirror->confirmed_us - clock->asked_us >= RECENT_US / 8) {
+    clock->asked_us = mirror->confirmed_us;
+    clock->asked_revision = mirror->complete;
+  }
+}
+
+static gboolean is_recent(const EtcdStoreClock *clock, const Sample *sample) {
+  return clock->asked_revision != 0 && sample->written > clock->asked_revision &&
+         sample->seen_us - clock->asked_us <= RECENT_US;
+}
+
+/* Follows the writers' samples on a host that may only read ("Hosts without a session" in
+ * store_clock.h). */
 static void observe(EtcdStoreClock *clock, const Others *others) {
-  if (others->neighbour.is_set)
+  const Sample *source = &others->source;
+  if (others->neighbour.is_set) {
     clock->offset_us = writer_offset_us(&others->neighbour);
-  else if (others->source.is_set)
-    clock->offset_us = earliest_us(&others->source);
+  } else if (source->is_set &&
+             (is_recent(clock, source) || clock->offset_us < earliest_us(source))) {
+    clock->offset_us = earliest_us(source);
+  } else if (source->is_set && !clock->was_set) {
+    const gboolean is_plausible = clock->offset_us - earliest_us(source) <= sample_life_us(clock);
+    /* A session that neither writes nor ends is on a full etcd, which explains the old sample. */
+    const gboolean is_silent = monotonic_us(clock) - source->seen_us > sample_life_us(clock);
+    clock->awaited = is_plausible || is_silent ? 0 : source->session;
+  }
+  if (clock->awaited != 0)
+    etcd_mirror_reach(mirror_of(clock), G_MAXINT64);
+  else
+    clock->was_set = TRUE;
+  note_read(clock);
 }
 
 /* Returns TRUE if this host may start the store's clock. Otherwise stops the host, which would delete

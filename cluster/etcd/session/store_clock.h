@@ -28,8 +28,12 @@
  * - A mount whose wall clock is far ahead of etcd's may follow the clock, but stops rather than
  *   start it.
  * - A read-only session gives the time to nobody, and follows the oldest writable session even
- *   if that is younger. A host that may only read has no session, and takes the last sample of that
- *   session for the present time. It can thus lag by a period and a lease until the next sample.
+ *   if that is younger.
+ * - Hosts without a session: A host that may only read cannot ask. It takes a sample of the oldest
+ *   writable session for the present time only if its own reads prove that the sample is recent. Any
+ *   other sample, such as one from a reload or from the backlog of a watch, may be a dead writer's
+ *   last, and is only a lower bound. The host starts from its wall clock. If that is ahead of the
+ *   sample by more than a period and a lease, it waits for the next sample or the session's end.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
  * may call etcd_store_clock_now_ns and etcd_store_clock_offset_us. None of them blocks. Failed writes
@@ -49,13 +53,13 @@ typedef struct {
   /* FALSE while a new session waits for an answer. The clock then continues from the host's previous
    * session or from its wall clock, and no commit may depend on it. */
   gboolean is_set;
-  gboolean was_set;   /* Some session of this host has had the time. */
+  gboolean was_set;   /* This host has had the time. */
   gboolean is_full;   /* etcd has refused the session's last sample for lack of space. */
   guint64 awaited;    /* See etcd_store_clock_awaited. */
   guint64 session_id; /* The session to which `is_set` applies. */
   gint64 joined_us;   /* When that session was established. */
   /* The last write of the session's key that etcd has confirmed: when it was sent, and its revision,
-   * which is 0 before the first one. */
+   * which is 0 before the first one. A host that may only read notes a recent read here. */
   gint64 asked_us, asked_revision;
   /* The last commit that the host saw while its session had the time, and the wall-clock time minus
    * the monotonic time in that session's last sample. They show a later session whether it may
@@ -79,7 +83,8 @@ gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock);
 gint64 etcd_store_clock_offset_us(const EtcdStoreClock *clock);
 /* Returns TRUE if the host has a session, and that session has learned the store's time. */
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
-/* Returns FALSE while a new session is finding out the time. If etcd is too full for that, the host
+/* Returns FALSE while a new session, or a host that may only read, is finding out the time.
+ * If etcd is too full for that, the host
  * may read with an estimate, and the result is TRUE. */
 gboolean etcd_store_clock_is_ready(const EtcdStoreClock *clock);
 /* Returns a session that must answer or end before this host can learn the time (see "Unanswered

@@ -11,3 +11,5 @@
 /* Returns the health verdict of a store in etcd; status->multihost must not be NULL. Free the
  * result with control_verdict_free. */
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status);
+/* Returns TRUE if a host that may only read has lost that right too. */
+gboolean control_etcd_denies_reads(const QfsEngineStatus *status);

@@ -29,12 +29,16 @@ typedef enum {
 /* The label that precedes the first recommendation in `status` and `top`. */
 #define CONTROL_REMEDY_LABEL "To fix: "
 
+/* Replaces the title of CONTROL_CANNOT_WRITE in a verdict with `cannot_read`. */
+#define CONTROL_CANNOT_READ_TITLE "CANNOT READ"
+
 typedef struct {
   ControlHealth health;
   char *summary; /* One sentence, without a final period, that describes the store's condition. */
   /* NULL-terminated list of one-line recommendations, least disruptive first. It is empty if
    * there is nothing to do. */
   char **remedies;
+  gboolean cannot_read; /* etcd denies access to a host that had only the right to read. */
 } ControlVerdict;
 
 /* Appends the health and the summary as one line, and each recommendation as another. */

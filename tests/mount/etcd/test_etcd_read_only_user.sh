@@ -37,6 +37,32 @@ is "$(host_status web '.warning // "" | contains("CVE-2026-73499")')" \
      . < [3, 5, 33] or (. >= [3, 6] and . < [3, 6, 14]) or . == [3, 7, 0]')" \
   "status warns if etcd lets it watch keys beyond its grant"
 
+# Neither reader can preserve an open file in the store, as other hosts do.
+for host in web cached; do
+  for size in 100 200000; do
+    for loss in remove rename put; do
+      file=open-$host-$size-$loss
+      head -c $size /dev/urandom | tee "$work/old" >"$work/a/$file" &&
+        within 60 cmp -s "$work/old" "$work/$host/$file" &&
+        exec {early}<"$work/$host/$file" {late}<"$work/$host/$file" || exit 1
+      [[ $loss == remove ]] && exec {kept}>>"$work/a/$file"
+      case $loss in
+        remove) rm "$work/a/$file" && echo more | tee -a "$work/old" >&$kept ;;
+        rename) echo new >"$work/a/new" && mv "$work/a/new" "$work/a/$file" ;;
+        put) "$QUORUMFS" put -q "$work/a/$file" new ;;
+      esac
+      mkdir "$work/a/$file.done" && within 60 test -e "$work/$host/$file.done" || exit 1
+      is "$(cksum <&$early)" "$(cksum <"$work/old")" "$host reads an open file of $size bytes after a $loss"
+      if [[ $loss == remove ]]; then
+        exec {kept}>&-
+        is "$(cksum <&$late)" "$(cksum <"$work/old")" "it still does when the writer has closed the file"
+      fi
+      exec {early}<&- {late}<&-
+    done
+  done
+done
+is "$(cat "$work"/{web,cached}/.quorumfs/log | grep -c preservation)" 0 "the readers log no failure for these files"
+
 "$QUORUMFS" watch "$work/web/app" >"$work/events" &
 watcher=$!
 is_watching() { echo 1 >"$work/a/app/probe" && grep -q probe "$work/events"; }
@@ -65,4 +91,13 @@ eventually "a key expires although no writer is mounted" not test -e "$work/web/
 is "$(host_status web '.last_error // "" | test("denied")') $(grep -c ' 403$' "$etcd_dir/s3.log")" "false 0" \
   "the readers have attempted no write"
 for host in web cached; do unmount_host $host; done
+
+# A host counts as cut off only after its timeout.
+mount_host web "$reader,ro,timeout=5s,lease=2s" || exit 1
+etcd_ctl user revoke-role web readers >/dev/null
+cannot_read() { "$QUORUMFS" status "$work/web" | grep -q '^CANNOT READ: .*etcd denies access'; }
+eventually "status reports that the right to read is gone" cannot_read
+"$QUORUMFS" status "$work/web" >/dev/null
+is "$? $(host_status web .reads_denied)" "2 true" "so do its exit status and its JSON"
+unmount_host web
 finish

@@ -61,6 +61,13 @@ done
 
 kill_server relay && change $RANDOM 50 || exit 1
 etcd_ctl compact "$(etcd_ctl put /other x -w json | jq .header.revision)" >/dev/null
+echo value >"$a/named" && ln "$a/named" "$a/linked" || exit 1
+# A writer stores the times of a directory in the background, which changes its timestamp.
+keys_of() { # MOUNTPOINT
+  (set -o pipefail && cd "$1" && "$QUORUMFS" get --json --recursive ./tree ./script ./linked |
+    jq -c 'if .type == "directory" then del(.timestamp) else . end')
+}
+keys=$(keys_of "$a") || exit 1
 start_relay && catch_up && kill_member 1 || exit 1
 has "$(cat "$b/.quorumfs/log")" "loading it again" "a host that has missed a compaction loads the store again"
 shows_a_state 0 "it then serves the current tree without etcd"
@@ -68,6 +75,9 @@ passes "a file of 16 KiB is served" cmp "$work/small" "$b/small"
 is "$(sh "$b/script")" runs "so is a script for sh"
 is "$("$QUORUMFS" get "$b/script" | tail -1) $("$QUORUMFS" get "$b/absent" 2>/dev/null; echo $?)" "echo runs 1" \
   "quorumfs get finds a key, and reports an absent one"
+is "$(keys_of "$b")" "$keys" "so does a get of several keys, a tree and a hard link"
+has "$("$QUORUMFS" get --json "$b/small" "$b/large" 2>&1)" "cannot serve locks, large files" \
+  "a get of a large file says why it fails"
 has "$("$QUORUMFS" status "$b")" "s old; 1 large file needs etcd" "status describes the copy"
 is "$(host_status b '[.copy_whole, .copy_age_ms > 0, .copy_unserved_files] | @csv')" true,true,1 "so does its JSON"
 is "$(grep -cE '^quorumfs_copy_(whole 1|age_seconds .*[1-9].*|unserved_files 1)$' "$b/.quorumfs/metrics")" 3 \

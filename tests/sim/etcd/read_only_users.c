@@ -92,23 +92,75 @@ static gint64 lead_ms(const Host *host) {
   return (etcd_host_now_ns(host->product) / 1000 - host->world->now_us) / MS;
 }
 
-/* The reader never runs ahead of the writer, catches up with its next sample, and outlasts it. */
+static Site *site_at_noon(void) {
+  Site *site = site_new();
+  site->live.now_us = 12 * HOUR_MS * MS;
+  return site;
+}
+
+static Host *mount_skewed(Site *site, MountFlags flags, gint64 skew_ms) {
+  Host *host = site_begin_mount(&site->live, flags, skew_ms);
+  for (guint i = 0; !etcd_host_is_ready(host->product); i++, site_run(site, 1))
+    g_assert_cmpuint(i, <, 40000);
+  return host;
+}
+
+/* The reader starts with its own clock if that is plausible, and otherwise never runs ahead of the
+ * writer. It catches up with the next sample, and outlasts the writer. */
 static void test_clock_follows_the_writer(void) {
-  const gint64 skews_ms[] = {-HOUR_MS, 5000, HOUR_MS};
-  for (guint i = 0; i < G_N_ELEMENTS(skews_ms); i++) {
-    g_autoptr(Site) site = site_new();
-    site->live.now_us = 12 * HOUR_MS * MS;
+  const struct {
+    gint64 skew_ms, first_lead_ms;
+  } cases[] = {{-HOUR_MS, -10000}, {0, 0}, {5000, 5000}, {HOUR_MS, 0}};
+  for (guint i = 0; i < G_N_ELEMENTS(cases); i++) {
+    g_autoptr(Site) site = site_at_noon();
     Host *writer = site_mount(site, &site->live, 0);
     site_run(site, 10000);
-    Host *reader = site_begin_mount(&site->live, MOUNT_READ_ONLY_USER, skews_ms[i]);
-    while (!etcd_host_is_ready(reader->product))
-      site_run(site, 1);
-    g_assert_cmpint(lead_ms(reader), <=, 0);
-    g_assert_cmpint(lead_ms(reader), >, -11000);
+    Host *reader = mount_skewed(site, MOUNT_READ_ONLY_USER, cases[i].skew_ms);
+    g_assert_cmpint(lead_ms(reader), <=, cases[i].first_lead_ms);
+    g_assert_cmpint(lead_ms(reader), >, cases[i].first_lead_ms - 1000);
     site_run(site, 30000);
     site_unmount(site, writer);
     g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
   }
+}
+
+/* etcd revives the lease of a writer that has died with it, however long ago that was. */
+static void test_clock_ignores_a_dead_writer(void) {
+  const gint64 outages_ms[] = {20000, 8 * HOUR_MS};
+  for (guint i = 0; i < G_N_ELEMENTS(outages_ms); i++) {
+    g_autoptr(Site) site = site_at_noon();
+    Host *writer = mount_skewed(site, 0, -outages_ms[i]);
+    writer->is_dead = TRUE;
+    site_unmount(site, writer);
+    network_restart_etcd(&site->live);
+    Host *reader = mount_skewed(site, MOUNT_READ_ONLY_USER, 0);
+    g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
+    site_run(site, 10000);
+    g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
+  }
+}
+
+/* The writer reports the time and leaves while the reader is cut off. */
+static void test_clock_ignores_a_backlog(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *writer = site_mount(site, &site->live, 0);
+  Host *reader = site_mount(site, &site->live, MOUNT_READ_ONLY_USER);
+  reader->cut_until_us = site->live.now_us + 100000 * MS;
+  site_run(site, 40000);
+  site_unmount(site, writer);
+  site_run(site, 90000);
+  ASSERT_STATUS(site_get(site, reader, "key"), QFS_NOT_FOUND);
+  g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
+}
+
+static void test_changes_are_refused_at_once(void) {
+  g_autoptr(Site) site = site_new();
+  ASSERT_STATUS(site_put(site, site_mount(site, &site->live, 0), "key", 1), QFS_OK);
+  Host *reader = site_mount(site, &site->live, MOUNT_READ_ONLY_USER);
+  const gint64 asked_us = site->live.now_us;
+  ASSERT_STATUS(site_put(site, reader, "key", 2), QFS_DENIED);
+  ASSERT_STATUS(site_remove(site, reader, "key"), QFS_DENIED);
+  g_assert_cmpint(site->live.now_us - asked_us, <, 100 * MS);
 }
 
 void read_only_users_add(void) {
@@ -118,4 +170,9 @@ void read_only_users_add(void) {
   harness_add("/etcd/read-only-users/conversion-is-noticed", test_conversion_is_noticed);
   harness_add("/etcd/read-only-users/restore-is-noticed", test_restore_is_noticed);
   harness_add("/etcd/read-only-users/clock-follows-the-writer", test_clock_follows_the_writer);
+  harness_add("/etcd/read-only-users/clock-ignores-a-dead-writer",
+              test_clock_ignores_a_dead_writer);
+  harness_add("/etcd/read-only-users/clock-ignores-a-backlog", test_clock_ignores_a_backlog);
+  harness_add("/etcd/read-only-users/changes-are-refused-at-once",
+              test_changes_are_refused_at_once);
 }

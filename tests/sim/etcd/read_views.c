@@ -89,7 +89,95 @@ static void test_compaction_ends_view(void) {
   qfs_request_free(request);
 }
 
+/* ---- Views of the copy in memory ---- */
+
+static Host *mount_with_copy(Site *site) {
+  Host *host = site_mount(site, &site->live, MOUNT_READ_ONLY_USER | MOUNT_STALE_READS);
+  for (guint i = 0; host->product->mirror.copy.state != ETCD_COPY_WHOLE; i++, site_run(site, 1))
+    g_assert_cmpuint(i, <, 10000);
+  return host;
+}
+
+/* Returns the size of a file in a view, or the negated status. */
+static gint64 size_in(Site *site, Host *host, guint64 view, const char *key) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  request->snapshot = view;
+  const QfsStatus status = site_submit(site, host, request);
+  const gint64 size =
+      status == QFS_OK ? (gint64)g_bytes_get_size(request->record->tail) : -(gint64)status;
+  qfs_request_free(request);
+  return size;
+}
+
+static void test_copy_serves_an_outage(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0);
+  for (guint i = 0; i < FILES; i++) {
+    g_autofree char *name = name_of(i);
+    g_assert_cmpint(site_put(site, writer, name, size_of(i)), ==, QFS_OK);
+  }
+  Host *reader = mount_with_copy(site);
+  reader->cut_until_us = G_MAXINT64;
+  site_run(site, SITE_STALE_MS / 2);
+  const guint64 view = open_view(site, reader);
+  g_assert_cmpint(size_in(site, reader, view, "001"), ==, (gint64)size_of(1));
+  g_assert_cmpint(size_in(site, reader, view, "absent"), ==, -QFS_NOT_FOUND);
+  for (guint next = 0; next < FILES;) {
+    g_autofree char *after = next > 0 ? name_of(next - 1) : NULL;
+    QfsRequest *page = list_request(view, after, 1000);
+    g_assert_cmpint(site_submit(site, reader, page), ==, QFS_OK);
+    next = check_page(page, next);
+    qfs_request_free(page);
+  }
+
+  site_run(site, SITE_STALE_MS / 2);
+  QfsRequest *late = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
+  late->snapshots.action = QFS_SNAPSHOTS_OPEN_VIEW;
+  g_assert_cmpint(site_submit(site, reader, late), ==, QFS_NO_QUORUM);
+  qfs_request_free(late);
+}
+
+static void test_copy_mixes_no_revisions(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0);
+  g_assert_cmpint(site_put(site, writer, "changed", 1), ==, QFS_OK);
+  Host *reader = mount_with_copy(site);
+  const guint64 view = open_view(site, reader);
+  g_assert_cmpint(site_put(site, writer, "changed", 2), ==, QFS_OK);
+  g_assert_cmpint(site_put(site, writer, "new", 3), ==, QFS_OK);
+  site_run(site, 100);
+  g_assert_cmpint(size_in(site, reader, view, "changed"), ==, 1);
+  g_assert_cmpint(size_in(site, reader, view, "new"), ==, -QFS_NOT_FOUND);
+
+  reader->cut_until_us = G_MAXINT64;
+  g_assert_cmpint(size_in(site, reader, view, "changed"), ==, -QFS_NO_QUORUM);
+  QfsRequest *page = list_request(view, NULL, 10);
+  g_assert_cmpint(site_submit(site, reader, page), ==, QFS_NO_QUORUM);
+  qfs_request_free(page);
+  g_assert_cmpint(size_in(site, reader, open_view(site, reader), "changed"), ==, 2);
+}
+
+/* Another host may have renewed the key, so the view must not show it as expired. */
+static void test_copy_expires_nothing(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0), *reader = mount_with_copy(site);
+  QfsRequest *put = qfs_request_new(QFS_REQUEST_WRITE, "lease", NULL, NULL);
+  put->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_TTL;
+  put->write.data = g_bytes_new_static("x", 1);
+  put->write.deadline_ms = etcd_host_now_ns(writer->product) / 1000000 + 2000;
+  g_assert_cmpint(site_submit(site, writer, put), ==, QFS_OK);
+  qfs_request_free(put);
+  site_run(site, 100);
+  reader->cut_until_us = G_MAXINT64;
+  g_assert_cmpint(size_in(site, reader, open_view(site, reader), "lease"), ==, 1);
+  site_run(site, 3000);
+  g_assert_cmpint(size_in(site, reader, open_view(site, reader), "lease"), ==, -QFS_NO_QUORUM);
+}
+
 void read_views_add(void) {
+  harness_add("/etcd/read-views/copy-serves-an-outage", test_copy_serves_an_outage);
+  harness_add("/etcd/read-views/copy-mixes-no-revisions", test_copy_mixes_no_revisions);
+  harness_add("/etcd/read-views/copy-expires-nothing", test_copy_expires_nothing);
   harness_add("/etcd/read-views/pages-show-one-revision", test_pages_show_one_revision);
   harness_add("/etcd/read-views/compaction-ends-view", test_compaction_ends_view);
 }
