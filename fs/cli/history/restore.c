@@ -114,6 +114,19 @@ static int fail_at(const Restore *r, const char *key, int error) {
   return CLI_FAILED;
 }
 
+/* Reports the `keys` that the plan leaves unrestored because of an expiring key. */
+static void fail_as_blocked(Restore *r, const GPtrArray *keys, const char *cause) {
+  g_autofree char *at = qfs_shell_word(r->at.name);
+  for (guint i = 0; i < keys->len; i++) {
+    g_autofree char *path = path_of(r, keys->pdata[i]);
+    cli_refuse(CLI_CODE_FAILED, CLI_REASON_EXPIRING_KEY,
+               "restore: %s: not restored, because %s; delete that key or wait until it is gone, "
+               "and run the command again with --at %s",
+               path, cause, at);
+  }
+  r->failed += keys->len;
+}
+
 /* Counts the changes that a user sees, and that have reached at least `state`. */
 static guint count_changes(const Restore *r, QfsStepState state) {
   guint count = 0;
@@ -462,10 +475,14 @@ static int run(Restore *r) {
     if (backup < 0)
       return cli_history_fail(&r->history, "cannot take a snapshot first", errno);
     apply(r, backup);
-    r->undo_expires = r->failed == 0 && cli_stopped_by == 0 && set_undo(r, QFS_UNDO_EXPIRING) == 0;
   }
+  fail_as_blocked(r, r->rollback.kept, "an expiring key keeps this file from moving back");
+  fail_as_blocked(r, r->rollback.blocked, "an expiring key is at or below this path");
+  const gboolean is_complete = r->failed == 0 && cli_stopped_by == 0;
+  if (changes && !r->history.is_multihost)
+    r->undo_expires = is_complete && set_undo(r, QFS_UNDO_EXPIRING) == 0;
   const int printed = cli_run.json ? print_json(r) : print_text(r);
-  return r->failed == 0 && cli_stopped_by == 0 && confirmed == CLI_OK ? printed : CLI_FAILED;
+  return is_complete && confirmed == CLI_OK ? printed : CLI_FAILED;
 }
 
 int cli_restore(int argc, char **argv) {

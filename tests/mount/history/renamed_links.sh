@@ -30,7 +30,8 @@ check_renamed_links() {
   check_link_renames "a cycle of links" "mv soft t && mv a soft && mv fifo a && mv t fifo"
 
   local at
-  mkdir links && echo data >links/a && ln links/a links/b && at=$(mark) && mv links/a links/c && ln links/c outside
+  mkdir links && echo data >links/a && ln links/a links/b && at=$(mark)
+  mv links/a links/c && mv links/b links/d && ln links/c outside
   "$QUORUMFS" restore -q --at "$at" links
   is "$? $(stat -c %h outside links/a links/b | xargs)" "0 1 2 2" "a file with a new link outside the tree is copied"
   rm -r links outside

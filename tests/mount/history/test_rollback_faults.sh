@@ -92,7 +92,7 @@ mkdir -p way/{file,tree/x,inside,chain} &&
   for name in file/x tree/x/f inside/x chain/{x,y}; do echo "$name" >way/$name; done
 snap way && mv way/chain/{y,z} && for dir in way/*; do mv "$dir"/{x,y}; done
 for key in file/x tree/x inside/x/lock chain/x; do q put -q way/$key lease --ttl 1h; done
-is "$(q restore --json --at way way | jq -r '.kept[]' | sed "s|^$mnt/way/||" | xargs)" \
+is "$(q restore --json --at way way 2>/dev/null | jq -r '.kept[]' | sed "s|^$mnt/way/||" | xargs)" \
   "chain/y chain/z file/y inside/y tree/y/f" "a renamed file whose old path an expiring key has taken is kept"
 is "$(cat way/{chain/{y,z},file/y,inside/y,tree/y/f} | xargs)" "chain/x chain/y file/x inside/x tree/x/f" \
   "with its data"

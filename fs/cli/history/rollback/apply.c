@@ -436,20 +436,24 @@ static int move_step(const QfsRollback *rollback, const QfsStep *step, const Slo
 
 /* ---- Copying a file ---- */
 
-static int link_to(const QfsRollback *rollback, const QfsStep *first, int dir, const char *name) {
-  g_auto(Slot) slot = open_slot(rollback, first->key);
+/* Gives the file at `key`, which must be the `expected` one, the further `name` in `dir`. */
+static int link_to(const QfsRollback *rollback, const char *key, const QfsStepFile *expected,
+                   int dir, const char *name) {
+  g_auto(Slot) slot = open_slot(rollback, key);
   g_auto(QfsVersion) file = find_in(&slot);
   g_autofree char *path = qfs_descriptor_path(file.fd);
-  const int error = check_identity(&file, first->made.ino, first->made.uid);
+  const int error = check_identity(&file, expected->ino, expected->uid);
   return error != 0 ? error : error_of(linkat(AT_FDCWD, path, dir, name, AT_SYMLINK_FOLLOW));
 }
 
 /* Creates the file of `step` as `name` in the directory of `slot`. */
 static int make(const QfsRollback *rollback, QfsStep *step, const Slot *slot, const char *name) {
+  if (step->link_source != NULL)
+    return link_to(rollback, step->link_source->key, &step->link_source->live, slot->dir, name);
   const QfsStep *first =
       step->old.is_linked ? g_hash_table_lookup(rollback->copies, &step->old.ino) : NULL;
   if (first != NULL)
-    return link_to(rollback, first, slot->dir, name);
+    return link_to(rollback, first->key, &first->made, slot->dir, name);
   g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
   const QfsFileCopy copy = {.from = &old,
                             .to = slot->dir,
@@ -597,8 +601,8 @@ static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
 
 /* A directory is entered where it is, before anything moves. */
 static gboolean may_run(const QfsStep *step, gboolean has_failed) {
-  const QfsStep *const needed[] = {step->entry, step->parent, step->blocker, step->rename_out,
-                                   step->parking};
+  const QfsStep *const needed[] = {step->entry,      step->parent,  step->blocker,
+                                   step->rename_out, step->parking, step->link_source};
   for (gsize i = 0; i < (step->kind == QFS_STEP_ENTER ? 1 : G_N_ELEMENTS(needed)); i++)
     if (needed[i] != NULL && needed[i]->state != QFS_STEP_DONE)
       return FALSE;

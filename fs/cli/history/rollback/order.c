@@ -25,6 +25,10 @@ QfsStep *qfs_rollback_add_step(QfsRollback *rollback, QfsStepKind kind, const ch
   return step;
 }
 
+gboolean qfs_step_copies_data(const QfsStep *step) {
+  return step->kind >= QFS_STEP_ADD && !step->reuses && step->link_source == NULL;
+}
+
 static Phase phase_of(const QfsStep *step) {
   switch (step->kind) {
   case QFS_STEP_ENTER:
@@ -55,7 +59,8 @@ static QfsStep *leader_of(QfsStep *step) {
 static QfsStep *next_needed(const QfsRollback *rollback, QfsStep *step) {
   g_assert(step != NULL);
   for (const QfsStep *member = step; member != NULL; member = member->follower) {
-    QfsStep *const needed[] = {member->parent, member->blocker, member->rename_out};
+    QfsStep *const needed[] = {member->parent, member->blocker, member->rename_out,
+                               member->link_source};
     for (gsize i = 0; i < G_N_ELEMENTS(needed); i++)
       if (is_pending(needed[i]))
         return needed[i];
@@ -162,7 +167,8 @@ QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback) {
     QfsStep *step = rollback->order->pdata[i];
     if (step->kind < QFS_STEP_ADD || (step->kind == QFS_STEP_CHANGE && step->reuses))
       continue;
-    if (!step->reuses && (!step->old.is_linked || g_hash_table_add(linked, &step->old.ino)))
+    if (qfs_step_copies_data(step) &&
+        (!step->old.is_linked || g_hash_table_add(linked, &step->old.ino)))
       space.written += step->old.bytes;
     space.growth = MAX(space.growth, space.written - MIN(space.written, freed));
     /* A file with a rename_out is renamed, or may stay until the end under a temporary name. */

@@ -516,8 +516,11 @@ G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   const QfsRollback *rollback = planner->rollback;
   const gboolean is_top = strcmp(place->key, planner->top) == 0;
   const gint64 old_ms = qfs_version_deadline(&place->old);
-  if (!is_top && (old_ms != 0 || qfs_version_deadline(&place->live) != 0))
+  if (!is_top && (old_ms != 0 || qfs_version_deadline(&place->live) != 0)) {
+    if (old_ms == 0)
+      g_ptr_array_add(rollback->blocked, g_strdup(place->key));
     return spare(planner, place, rollback->skipped);
+  }
   const guint spared = count_spared(planner);
   const gboolean is_exposing = is_directory(&place->old) && is_directory(&place->live);
   g_autofree Place *removal = g_memdup2(place, sizeof *place);
@@ -528,8 +531,10 @@ G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   qfs_version_clear(&removal->live);
   if (error != 0)
     return error;
-  if (count_spared(planner) > spared)
+  if (count_spared(planner) > spared) {
+    g_ptr_array_add(rollback->blocked, g_strdup(place->key));
     return is_exposing ? QFS_EEXPIRING : strand(planner, place);
+  }
   place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
   place->old = qfs_rollback_find_old(rollback, place->key);
   return place->old.error != 0 ? place->old.error : plan_place(planner, place);
@@ -702,6 +707,7 @@ static int compare_trees(const Planner *planner) {
     g_ptr_array_set_size(rollback->steps, 0);
     g_ptr_array_set_size(rollback->skipped, 0);
     g_ptr_array_set_size(rollback->kept, 0);
+    g_ptr_array_set_size(rollback->blocked, 0);
     error = plan_name(planner, &(Place){.key = "", .live_key = "", .rest = way}, "");
   } while (error == 0 &&
            (give_up_shortcut(planner) || g_hash_table_size(planner->stranded) > stranded));
@@ -716,6 +722,7 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
   rollback->steps = g_ptr_array_new_with_free_func(step_free);
   rollback->skipped = g_ptr_array_new_with_free_func(g_free);
   rollback->kept = g_ptr_array_new_with_free_func(g_free);
+  rollback->blocked = g_ptr_array_new_with_free_func(g_free);
   rollback->copies = g_hash_table_new(g_int64_hash, g_int64_equal);
   rollback->directories =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, known_directory_free);
@@ -754,6 +761,7 @@ void qfs_rollback_clear(QfsRollback *rollback) {
   g_clear_pointer(&rollback->steps, g_ptr_array_unref);
   g_clear_pointer(&rollback->skipped, g_ptr_array_unref);
   g_clear_pointer(&rollback->kept, g_ptr_array_unref);
+  g_clear_pointer(&rollback->blocked, g_ptr_array_unref);
   if (rollback->saved_live != NULL)
     cli_fd_close(rollback->spool);
   g_clear_pointer(&rollback->saved_live, g_hash_table_unref);

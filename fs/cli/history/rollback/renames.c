@@ -5,28 +5,41 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Records that `key` belongs to `partner`, and returns FALSE if it belongs to another number. */
-static gboolean pair(GHashTable *partners, guint64 *key, guint64 *partner) {
-  const guint64 *known = g_hash_table_lookup(partners, key);
-  if (known == NULL)
-    g_hash_table_insert(partners, key, partner);
-  return known == NULL || *known == *partner;
+static gboolean restores_link(const QfsStep *step) {
+  return step->old.ino != 0 && (step->old.is_linked || step->live.is_linked);
+}
+
+/* Maps the `old.ino` of each file to the step of an unchanged name, whose live file can stay. A live file
+ * stands for at most one old file, and preferably for its own earlier version. */
+static GHashTable *find_unchanged_names(const GPtrArray *steps) {
+  GHashTable *unchanged = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) taken = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (int accepts_copies = FALSE; accepts_copies <= TRUE; accepts_copies++)
+    for (guint i = 0; i < steps->len; i++) {
+      QfsStep *step = steps->pdata[i];
+      if (step->kind == QFS_STEP_KEEP && restores_link(step) &&
+          (accepts_copies || step->old.file == step->live.file) &&
+          !g_hash_table_contains(unchanged, &step->old.ino) &&
+          g_hash_table_add(taken, &step->live.ino))
+        g_hash_table_insert(unchanged, &step->old.ino, step);
+    }
+  /* A file may have changed between the comparisons of two of its names. */
+  for (guint i = 0; i < steps->len; i++) {
+    const QfsStep *step = steps->pdata[i], *other = g_hash_table_lookup(unchanged, &step->old.ino);
+    if (other != NULL && step->kind != QFS_STEP_KEEP && step->live.ino == other->live.ino)
+      g_hash_table_remove(unchanged, &step->old.ino);
+  }
+  return unchanged;
 }
 
 void qfs_rollback_plan_hard_links(const GPtrArray *steps) {
-  g_autoptr(GHashTable) live_of = g_hash_table_new(g_int64_hash, g_int64_equal);
-  g_autoptr(GHashTable) old_of = g_hash_table_new(g_int64_hash, g_int64_equal);
-  g_autoptr(GHashTable) changed = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) unchanged = find_unchanged_names(steps);
   for (guint i = 0; i < steps->len; i++) {
-    QfsStep *step = steps->pdata[i];
-    if (step->old.ino != 0 && (step->old.is_linked || step->live.is_linked) &&
-        (step->kind != QFS_STEP_KEEP || !pair(live_of, &step->old.ino, &step->live.ino) ||
-         !pair(old_of, &step->live.ino, &step->old.ino)))
-      g_hash_table_add(changed, &step->old.ino);
-  }
-  for (guint i = 0; i < steps->len; i++) {
-    QfsStep *step = steps->pdata[i];
-    if (step->kind == QFS_STEP_KEEP && g_hash_table_contains(changed, &step->old.ino))
+    QfsStep *step = steps->pdata[i], *source = g_hash_table_lookup(unchanged, &step->old.ino);
+    if (!restores_link(step) || (source != NULL && source->live.ino == step->live.ino))
+      continue;
+    step->link_source = source;
+    if (step->kind == QFS_STEP_KEEP)
       step->kind = QFS_STEP_CHANGE;
   }
 }
@@ -143,6 +156,7 @@ static void rename_file(const Names *names, gboolean as_is) {
     QfsStep *to = names->missing->pdata[i], *from = names->surplus->pdata[i];
     to->kind = QFS_STEP_RENAME;
     to->reuses = TRUE;
+    to->link_source = NULL;
     to->moves_as_is = as_is;
     to->from = g_strdup(from->key);
     to->rename_source = from;
@@ -153,7 +167,7 @@ static void rename_file(const Names *names, gboolean as_is) {
   for (guint i = 0; i < names->common->len; i++) {
     QfsStep *step = names->common->pdata[i];
     step->kind = QFS_STEP_KEEP;
-    step->rename_out = NULL;
+    step->rename_out = step->link_source = NULL;
   }
 }
 

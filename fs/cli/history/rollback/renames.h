@@ -4,7 +4,7 @@
 
 #include "fs/cli/history/rollback/rollback.h"
 
-/* Restores all names of a file unless they are all unchanged and linked as they were. */
+/* Links the names of a file to one that is unchanged. If there is none, they all share a new copy. */
 void qfs_rollback_plan_hard_links(const GPtrArray *steps);
 /* Sets the rename_out of each step that would discard a file or directory which belongs at another path. */
 void qfs_rollback_find_renames(const GPtrArray *steps);

@@ -35,6 +35,7 @@
  * it has one link, and it gains no other owner, set-ID bit or capability. Otherwise it is copied,
  * because a user may still have it open for writing. A hard-linked, symbolic or special file is renamed
  * only if its attributes are unchanged too, and it is left with no more names than it had.
+ * An unchanged name of a hard-linked file stays, and the file's other names are linked to it again.
  *
  * No file is put into a directory that has replaced its own and grants more, because another user may
  * have it open. Such a directory is removed and created again, or fails the rollback if it lies above
@@ -125,11 +126,12 @@ struct QfsStep {
   gint64 deadline_ms; /* The deadline that the restored file gets, or 0. */
 
   /* The steps that must succeed before this one; each may be NULL. */
-  QfsStep *parent;     /* Creates or renames the nearest ancestor that is not in place. */
-  QfsStep *entry;      /* Enters the nearest ancestor that exists. */
-  QfsStep *blocker;    /* Removes what is in the way at this path. */
-  QfsStep *rename_out; /* Takes the live file at this path to where it belongs, or parks it. */
-  QfsStep *parking;    /* Has parked the file that this step renames. */
+  QfsStep *parent;      /* Creates or renames the nearest ancestor that is not in place. */
+  QfsStep *entry;       /* Enters the nearest ancestor that exists. */
+  QfsStep *blocker;     /* Removes what is in the way at this path. */
+  QfsStep *rename_out;  /* Takes the live file at this path to where it belongs, or parks it. */
+  QfsStep *parking;     /* Has parked the file that this step renames. */
+  QfsStep *link_source; /* Keeps an unchanged name of the file, which this step only links to. */
   /* For the last step of a directory, the first of its steps. Ordering a removal advances it. */
   guint next_entry;
   guint sidecars; /* The number of sidecars. Their steps follow this one, which applies them. */
@@ -170,8 +172,10 @@ typedef struct {
   GPtrArray *steps;        /* The QfsSteps, in the order of their paths. */
   GPtrArray *order;        /* The same steps, in the order in which they must be applied. */
   GPtrArray *skipped;      /* The paths of the keys that are left alone because they expire. */
-  GPtrArray *kept;  /* The paths of the files that stay because they cannot return to their own. */
-  char *failed_key; /* The file at which planning or saving failed. */
+  GPtrArray *kept; /* The paths of the files that stay because they cannot return to their own. */
+  GPtrArray *
+      blocked; /* The paths at which an expiring key keeps a file of another type from returning. */
+  char *failed_key;   /* The file at which planning or saving failed. */
   GHashTable *copies; /* Maps an `old.ino` to the step of the file's first restored name. */
   /* After qfs_rollback_save, these map paths to the QfsSavedFiles that replace `old` and the backup. */
   GHashTable *saved_old, *saved_live;
@@ -189,6 +193,9 @@ void qfs_rollback_order(QfsRollback *rollback);
 /* Appends a step for `key` whose other members are zero, and returns it borrowed. */
 QfsStep *qfs_rollback_add_step(QfsRollback *rollback, QfsStepKind kind, const char *key,
                                const char *live_key);
+
+/* Returns TRUE if the step copies the data of its `old` file, should that have any. */
+gboolean qfs_step_copies_data(const QfsStep *step);
 
 /* The space that a rollback takes, in bytes of one replica. */
 typedef struct {

@@ -118,7 +118,7 @@ static int save_below(Saver *saver, Tree tree, const char *top) {
 static gboolean reads_old_data(const QfsStep *step) {
   return step->kind == QFS_STEP_RENAME
              ? step->parking != NULL || step->from == NULL || step->rename_source->live.is_linked
-             : step->kind >= QFS_STEP_ADD && !step->reuses;
+             : qfs_step_copies_data(step);
 }
 
 /* Likewise, a file that is discarded is compared if it was parked, or if another of its names may go first. */

@@ -46,7 +46,8 @@ static Demand estimate_demand(const QfsRollback *rollback, gboolean has_bucket) 
     const QfsStep *step = rollback->steps->pdata[i];
     if (step->kind < QFS_STEP_ADD)
       continue;
-    const guint64 chunks = step->reuses ? 0 : chunk_bytes(step->old.bytes, has_bucket);
+    const guint64 chunks =
+        qfs_step_copies_data(step) ? chunk_bytes(step->old.bytes, has_bucket) : 0;
     demand.growth += chunks + chunks / 8; /* etcd's pages are not full. */
     demand.growth += REVISIONS_PER_FILE * record_bytes(step, step->old.bytes);
     if (!discards_file(step))
