@@ -26,12 +26,15 @@ a_remount() { unmount_host alpha && unmount_host beta && mount_hosts; }
 mount_hosts || exit 1
 check_all_ways
 check_what_is_shown
+check_credits
 check_what_lasts a_remount
 check_copy
 echo allow >"${mounts[0]}/acl" && chmod 666 "${mounts[0]}/acl" &&
   setpriv --reuid 2001 --regid 2001 --clear-groups tee -a "${mounts[0]}/acl" <<<deny >/dev/null || exit 1
 is "$("$QUORUMFS" log --json "${mounts[0]}/acl" | jq -c '[.versions[] | .change, .author.uid]')" '["changed",2001]' \
   "log does not say that an appender added the file"
+echo first >"${mounts[0]}/only"
+is "$(log_of "${mounts[0]}/only")" changed=0@alpha "nor that any file was added, unless an earlier state lacks it"
 unmount_host alpha
 unmount_host beta
 finish

@@ -169,12 +169,28 @@ check_what_is_shown() {
     "log does not blame the maker of a directory for a change of its names"
 }
 
+# The user 4001 writes, and root then changes something else.
+check_credits() {
+  local dir=${mounts[0]}/credits writer=4001@${hosts[0]} later n=0
+  mkdir "$dir" && cd "$dir" || exit 1
+  for later in 'chmod 644 $1' 'chown 4002 $1' 'setfacl -m u:12:r $1' 'setfattr -n user.a -v b $1' 'touch $1' \
+    'touch -m $1' 'ln $1 $1.link' 'mv $1 moved && mv moved $1'; do
+    n=$((n + 1))
+    echo old >$n && as 4001 sh -c "echo new >$n" && sh -c "$later" sh $n
+    is "$(log_of $n | cut -d ' ' -f 1)" changed=none "log does not credit the content to the caller of: $later"
+  done
+  as 4001 sh -c 'echo old >edited && sed -i s/old/new/ edited'
+  is "$(log_of edited | cut -d ' ' -f 1)" "changed=$writer" "log names a user who saves a file by renaming"
+  as 4001 mkdir directory && chmod 700 directory
+  is "$(log_of directory | xargs -n 1 | tail -1 | grep -c '=0@')" 0 "log does not credit a directory to the caller of chmod"
+  cd /
+}
+
 # check_what_lasts FUNCTION: the function mounts the store again.
 check_what_lasts() {
   local a=${mounts[0]} authors log
   authors=$(all_authors "$a/app") log=$(log_of "$a/app/shown")
-  # The trash forgets who has deleted a file when it discards that file.
-  is "$(log_of "$a/app/key" | xargs -n 1 | grep -v ^removed= | grep -c =none)" 0 "log knows the author of every version"
+  is "$(xargs -n 1 <<<"$log" | cut -d = -f 2 | xargs)" "4001@${hosts[0]} 1@${hosts[0]}" "log knows who wrote each version"
   "$1" || exit 1
   is "$(all_authors "$a/app")" "$authors" "the authors survive $1"
   is "$(log_of "$a/app/shown")" "$log" "so do those in the log"

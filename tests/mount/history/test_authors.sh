@@ -15,6 +15,7 @@ is_resized() { grep -q "each key is stored on 5 of 7 nodes" "$mnt/.quorumfs/stat
 mount_store allow_other || exit 1
 check_all_ways
 check_what_is_shown
+check_credits
 check_what_lasts a_crash
 check_what_lasts a_resize
 check_copy

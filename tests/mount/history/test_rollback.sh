@@ -39,7 +39,7 @@ rm "$mnt/f" && snap v4
 echo ccc >"$mnt/f"
 is "$(q log --json "$mnt/f" | jq -r '.versions[] | "\(.change):\(.size):\(.at)"' | xargs)" \
   "added:4:now removed:null:v4 attributes:2:v3 changed:2:v2 added:2:v1" "log lists each version once, newest first"
-has "$(q log "$mnt/f" | tr -s " ")" " 2 bytes changed $(id -nu) v2" \
+has "$(q log "$mnt/f" | tr -s " ")" " 2 bytes attributes $(id -nu) v3" \
   "the table has the size, the change, the author and the snapshot"
 fails_with 1 "neither now nor" "log fails for an unknown path" "$QUORUMFS" log "$mnt/unknown"
 

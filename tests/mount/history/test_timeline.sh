@@ -27,7 +27,7 @@ echo more >>f && sed -i s/more/edited/ f
 rm f && q snapshot create gone >/dev/null
 echo moved >g && echo last >f && mv g f
 is "$(rows f '"\(.change):\(.size):\(.source)"')" \
-  "changed:6:now added:5:trash removed:null:snapshot changed:11:trash changed:9:trash added:4:snapshot" \
+  "changed:6:now added:5:trash removed:null:snapshot changed:11:trash changed:9:trash changed:4:snapshot" \
   "log merges the snapshots, the trash and the current version"
 expected=(moved last "" "one edited" "one more" one)
 read -ra versions <<<"$(rows f .at)"

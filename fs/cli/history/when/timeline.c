@@ -71,6 +71,17 @@ static const char *change_between(const QfsVersion *before, const QfsVersion *af
   return difference != QFS_NOTHING_DIFFERS ? "attributes" : NULL;
 }
 
+/* Returns the user who replaced the file of `previous` by `version`, provided that this was the last change
+ * of `version`. Otherwise returns an unknown author. */
+static QfsAuthor replacer_of(const State *previous, const QfsVersion *version) {
+  const QfsRecord *entry = previous != NULL ? previous->entry : NULL;
+  const struct timespec ctime = version->st.st_ctim;
+  const gboolean is_last_change =
+      entry != NULL && version->error == 0 &&
+      qfs_trash_entry_time(entry) == ctime.tv_sec * NS_PER_S + ctime.tv_nsec;
+  return qfs_remover_of(is_last_change ? entry : NULL);
+}
+
 /* `previous` is the last state before `state`, or NULL. */
 static void add_row(GArray *rows, const QfsVersion *version, const char *change, const State *state,
                     const State *previous) {
@@ -91,6 +102,7 @@ static void add_row(GArray *rows, const QfsVersion *version, const char *change,
       .database_at = exists && qfs_version_is_database(version) ? state->at : (CliState){0},
       .time_s = time_s,
       .remover = qfs_remover_of(!exists && was_deleted ? previous->entry : NULL),
+      .replacer = replacer_of(previous, version),
       .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size : -1};
   g_array_prepend_val(rows, row);
 }
@@ -130,7 +142,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   g_autoptr(GArray) states = list_states(history, node);
   g_auto(QfsVersion) before = {.fd = -1, .error = ENOENT};
   const State *previous = NULL;
-  gboolean has_gap = FALSE;
+  gboolean has_before = FALSE, has_gap = FALSE;
   for (guint i = 0; i < states->len; i++) {
     const State *state = &g_array_index(states, State, i);
     cli_progress_set(i, states->len);
@@ -148,13 +160,17 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
     }
     const char *change = change_between(&before, &version);
     if (change == NULL && has_gap) /* A file that was not kept has come and gone. */
-      change = version.error == 0 ? "added" : "removed";
+      change = version.error == 0 ? "changed" : "removed";
+    if (version.error == 0 &&
+        !has_before) /* The oldest version that is kept need not be the first. */
+      change = "changed";
     if (change != NULL && version.error == ENOENT && is_behind_link(history, state))
       continue;
     if (change != NULL)
       add_row(rows, &version, change, state, previous);
     if (rows->len > 0)
       extend_row((QfsTimelineRow *)rows->data, state);
+    has_before = TRUE;
     has_gap = FALSE;
     qfs_version_clear(&before);
     before = version;

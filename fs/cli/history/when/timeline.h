@@ -13,8 +13,9 @@
 const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when);
 
 typedef struct {
-  const char *change; /* "added", "changed", "attributes" or "removed". */
-  CliState at;        /* The first state that shows the change. Its time is set for every kind. */
+  /* "added", "changed", "attributes" or "removed". It is "added" only if an earlier state lacks the path. */
+  const char *change;
+  CliState at; /* The first state that shows the change. Its time is set for every kind. */
   /* For an SQLite database, the last state with this version, whose log has the most commits. For any
    * other file, its kind is CLI_STATE_NONE. */
   CliState database_at;
@@ -22,6 +23,8 @@ typedef struct {
   gint64 size;       /* In bytes, or -1 for a directory or a removal. */
   gint64 until_s;    /* When the version went to the trash, or G_MAXINT64. */
   QfsAuthor remover; /* For a removal, its author. */
+  QfsAuthor
+      replacer; /* The user who put this very version in the place of another file, if known. */
 } QfsTimelineRow;
 
 /* Returns a new array of the path's QfsTimelineRows, newest first. If a version cannot be read, prints
