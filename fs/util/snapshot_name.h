@@ -5,6 +5,7 @@
 #include "cluster/retention.h"
 
 #define QFS_AT_NAME "at"
+#define QFS_BEFORE_NAME "before"
 #define QFS_SNAPSHOTS_NAME "snapshots"
 #define QFS_WHEN_NOW "now"
 #define QFS_WHEN_PREVIOUS "previous"

@@ -59,6 +59,7 @@ if needs_root "another user cannot read a revision"; then
   for name in "$revision" -0s; do
     fails_with 1 "Permission denied" "another user cannot read a revision: $name" as_nobody cat "$at/$name/tree/short"
   done
+  fails_with 1 "Permission denied" "nor look up a time in before/" as_nobody readlink -v "$a/.quorumfs/before/-0s"
 fi
 
 # ---- times ----
@@ -66,7 +67,8 @@ fi
 date_of_change() { sleep 2 && date -u +%FT%TZ && sleep 1; }
 echo early >"$b/dated" && early=$(date_of_change) && echo late >"$a/dated"
 is "$(cat {"$a","$b"}"/.quorumfs/at/$early/dated")" $'early\nearly' "a time is that of the store's clock on both hosts"
-fails_with 1 "No such file" "so is an age" stat "$b/.quorumfs/at/-$((SECONDS + 5))s"
+is "$(realpath -e "$a/.quorumfs/before/$early")" "$(realpath "$at/$early")" "before/ leads to the same revision"
+fails_with 1 "No such file" "an age before the store does not exist" stat "$b/.quorumfs/at/-$((SECONDS + 5))s"
 
 # ---- the recipes of the guide ----
 ln -s a "$work/kv"

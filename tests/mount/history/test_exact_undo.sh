@@ -5,7 +5,7 @@ preload clockjump.so QFS_CLOCK="$work/clock"
 clock() { printf '%-31s\n' "$1" | dd of="$work/clock" bs=32 conv=notrunc status=none; }
 clock 0
 mount_store snapshot_interval=1h || exit 1
-export at=$mnt/.quorumfs/at
+export at=$mnt/.quorumfs/at before=$mnt/.quorumfs/before
 
 # ---- times after the newest snapshot ----
 echo old >"$mnt/f" && mkdir "$mnt/.quorumfs/snapshots/first" && clock 100 || exit 1
@@ -14,6 +14,7 @@ is "$(readlink "$at/-0s")" ../snapshots/first "and the present needs no new snap
 echo new >"$mnt/f" && clock 200 || exit 1
 is "$(cat "$at/-150s/f")" old "a time before the next change still exists"
 fails_with 1 "No such file" "a time after it does not" cat "$at/-50s/f"
+is "$(cat "$before/-50s/f")" old "before/ has the older snapshot for that time"
 for value in newer newest; do
   echo $value >"$mnt/f"
   is "$(cat "$at/-0s/f")" $value "at/-0s takes a snapshot: $value"
@@ -22,6 +23,7 @@ present=$(realpath -e "$at/-0s") && echo later >"$mnt/f" || exit 1
 is "$(cat "$present/f")" newest "which does not follow the live tree"
 "$QUORUMFS" config -q "$mnt" history=0
 fails_with 1 "No such file" "without history, it fails" cat "$at/-0s/f"
+is "$(cat "$before/-0s/f")" old "whereas before/-0s leads to the snapshot that is left"
 rmdir "$mnt/.quorumfs/snapshots/first" && "$QUORUMFS" config -q "$mnt" history=1d && clock 0 || exit 1
 
 # ---- a version that the trash has displaced ----

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Goal: at/TIME does not exist for a time in the future, but every snapshot keeps its own name when the clock is set
-# back.
+# back. A time between two snapshots exists only if the first is known to show it.
 . "$(dirname "$0")/../../lib/tap.sh"
+lib=$(dirname "$QUORUMFS")/tests/lib
 preload clockjump.so QFS_CLOCK="$work/clock"
 clock() { printf '%-31s\n' "$1" | dd of="$work/clock" bs=32 conv=notrunc status=none; }
 clock 0
@@ -24,5 +25,17 @@ is "$(cat "$at/$automatic/f" "$mnt/.quorumfs/snapshots/named/f")" $'late\nlate' 
   "snapshots keep their names after the clock was set back"
 fails_with 1 "No such file" "other times in the future are gone again" stat "$at/$soon"
 passes "at/-0s still exists" test -d "$at/-0s"
+unmount_store
+
+# ---- Times between two snapshots ----
+store=$work/between mount_store snapshot_interval=60s || exit 1
+echo old >"$mnt/f" && echo same >"$mnt/g" && has_snapshot old && clock 200 || exit 1
+echo new >"$mnt/f" && clock 230 && has_snapshot new || exit 1
+is "$(cat "$at/-130s/f")" old "a time between two snapshots exists if the store had not changed by then"
+fails_with 1 "No such file" "a time after the change does not" stat "$at/-20s"
+is "$(cat "$mnt/.quorumfs/before/-20s/f")" old "before/ leads to the older snapshot"
+shifted() { QFS_CLOCK=$work/clock LD_PRELOAD=$lib/clockjump.so "$@"; }
+is "$(shifted "$QUORUMFS" get --at 20s "$mnt/g" 2>/dev/null)" same \
+  "get --at still accepts that time for an unchanged key"
 unmount_store
 finish

@@ -5,7 +5,7 @@
 request_timeout_ms=30000
 chmod 755 "$work"
 mount_store "snapshot_interval=500ms${allow_other:+,allow_other}" || exit 1
-export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
+export at=$mnt/.quorumfs/at before_dir=$mnt/.quorumfs/before snapshots=$mnt/.quorumfs/snapshots
 count_automatic() { ls "$at" | wc -l; }
 newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
 # Prints the metadata of every file in a tree, except for the inode number and atime.
@@ -77,6 +77,8 @@ done
 # This directory has no write permission, so the kernel itself refuses everyone but root.
 if is_root; then refusal="Read-only file system"; else refusal="Permission denied"; fi
 fails_with 1 "$refusal" "mkdir in .quorumfs/at is rejected" mkdir "$at/now"
+fails_with 1 "$refusal" "mkdir in .quorumfs/before is rejected" mkdir "$before_dir/now"
+is "$(stat -c %a:%u:%g "$before_dir")" "$(stat -c %a:%u:%g "$at")" "before/ has the permissions of at/"
 fails_with 1 "cross-device" "a file in a snapshot cannot be hard-linked into the live tree" \
   ln "$snapshots/first/short" "$mnt/other"
 fails_with 1 "File exists" "two snapshots cannot have the same name" mkdir "$snapshots/first"
@@ -84,6 +86,7 @@ if [ -n "${IN_NAMESPACE-}" ]; then
   as_nobody() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }
   fails_with 1 "Permission denied" "another user cannot read a snapshot" as_nobody cat "$snapshots/first/unchanged"
   fails_with 2 "Permission denied" "another user cannot list the automatic snapshots" as_nobody ls "$at"
+  fails_with 1 "Permission denied" "another user cannot look up a time" as_nobody readlink -v "$before_dir/-0s"
   fails_with 1 "Permission denied" "another user cannot remove a snapshot" as_nobody rmdir "$snapshots/first"
   is "$(as_nobody cat "$mnt/.quorumfs/public-status" "$mnt/.quorumfs/public-status.json" | grep -c first)" 0 \
     "another user cannot see snapshot names in the status"
@@ -103,11 +106,12 @@ early=$(date -u +%FT%TZ) early_local=$(TZ=Etc/GMT-2 date +%FT%T+02:00)
 sleep 1.1
 echo late >"$mnt/clock"
 within 60 newest_has clock late
-is "$(cat "$at/$early/clock") $(cat "$at/$early_local/clock")" "early early" \
-  "at/TIME resolves to the last snapshot at or before that time"
+is "$(cat "$before_dir/$early/clock") $(cat "$before_dir/$early_local/clock")" "early early" \
+  "before/TIME resolves to the last snapshot at or before that time"
 passes "at/-0s is a symbolic link" test -L "$at/-0s"
 for name in -1000d 1999-01-01T00:00:00Z yesterday -1 -h -1x 2999-01-01 "$(date -ud +1hour +%FT%TZ)"; do
   fails_with 1 "No such file" "at/$name does not exist" stat "$at/$name"
+  fails_with 1 "No such file" "nor does before/$name" stat "$before_dir/$name"
 done
 sleep 3 # Directory times are stored up to a second after the change.
 n=$(count_automatic)

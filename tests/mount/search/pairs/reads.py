@@ -9,7 +9,7 @@ from pairs.refusals import has_succeeded
 from pairs.steps import step
 from pairs.trees import ATTRIBUTES, CONTENT, EXACT, File, Text, describe, require_same
 from pairs.world import acting_as, mounted
-from verdict import require
+from verdict import expect, require
 
 LISTED = (*CONTENT, "expires")
 
@@ -66,6 +66,20 @@ def check_view(world, mark):
         require_same(world.label, describe(view) if view.exists() else {}, mark.tree, EXACT)
 
 
+def check_before(world, mark):
+    """before/TIME leads to the newest snapshot up to that time, and agrees with at/TIME wherever that exists."""
+    control = world.root / ".quorumfs"
+    before, at = control / "before" / mark.at, control / "at" / mark.at
+    if at.exists():
+        require(before.exists(), f"{world.label} lacks a time that at/ has", mark.at)
+        require_same(world.label, describe(before / "top") if (before / "top").exists() else {}, mark.tree, EXACT)
+    elif not ETCD_OPTIONS:
+        found = before.resolve().name if before.exists() else None
+        snapshots = json.loads((control / "status.json").read_text())["snapshots"]
+        earlier = [snapshot["name"] or snapshot["time"] for snapshot in snapshots if snapshot["time"] <= mark.at]
+        expect(f"the snapshot of {world.label}", found, earlier[-1] if earlier else None)
+
+
 def check_diff(world, mark):
     """Every name that `diff` does not list is unchanged."""
     result = world.run("diff", mark.at, "--", world.top)
@@ -75,14 +89,15 @@ def check_diff(world, mark):
         require_same(world.label, world.before, mark.tree, ATTRIBUTES, listed)
 
 
-@step("get", "view", "diff", arguments=lambda draw: [draw.mark()])
+@step("get", "view", "before", "diff", arguments=lambda draw: [draw.mark()])
 def read_past(world, way, number):
-    mark = world.mark(number)
+    mark = world.mark(number, is_time=True if way == "before" else None)
     if not mark:
         return
-    world.used_mark = mark
     if way == "view":
         check_view(world, mark)
+    elif way == "before":
+        check_before(world, mark)
     elif way == "get" and not ETCD_OPTIONS:  # With many keys, --at needs the embedded engine.
         check_get(world, mark)
     elif way == "diff" and not mark.is_time:  # For a time, it takes the snapshot before.

@@ -102,7 +102,6 @@ def restore(world, way, number, top):
         reasons = reasons_to_refuse_apply(world, mark.tree, now)
     else:
         return
-    world.used_mark = mark
 
     plan = world.run(*words, "--dry-run").json()
     require_same("the tree after a dry run", world.tree(), now, EXACT)

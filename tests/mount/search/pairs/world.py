@@ -96,7 +96,6 @@ class World:
         self.seen = None  # The tree now, unless it may have changed since it was read.
         self.result = None  # Of its last command.
         self.mounted_on = None  # The name on which something was mounted during a command.
-        self.used_mark = None  # The Mark that it restores or reads.
 
         # What earlier steps have done.
         self.marks = []  # The newest comes first.
@@ -139,7 +138,7 @@ class World:
 
     def begin_step(self, label):
         self.label = label
-        self.seen = self.result = self.mounted_on = self.used_mark = None
+        self.seen = self.result = self.mounted_on = None
 
     def tree(self):
         """Returns the current tree."""
