@@ -182,7 +182,8 @@ check_credits() {
   as 4001 sh -c 'echo old >edited && sed -i s/old/new/ edited'
   is "$(log_of edited | cut -d ' ' -f 1)" "changed=$writer" "log names a user who saves a file by renaming"
   as 4001 mkdir directory && chmod 700 directory
-  is "$(log_of directory | xargs -n 1 | tail -1 | grep -c '=0@')" 0 "log does not credit a directory to the caller of chmod"
+  is "$(log_of directory | xargs -n 1 | tail -1 | grep -c '=0@')" 0 \
+    "log does not credit a directory to the caller of chmod"
   cd /
 }
 
@@ -190,7 +191,8 @@ check_credits() {
 check_what_lasts() {
   local a=${mounts[0]} authors log
   authors=$(all_authors "$a/app") log=$(log_of "$a/app/shown")
-  is "$(xargs -n 1 <<<"$log" | cut -d = -f 2 | xargs)" "4001@${hosts[0]} 1@${hosts[0]}" "log knows who wrote each version"
+  is "$(xargs -n 1 <<<"$log" | cut -d = -f 2 | xargs)" "4001@${hosts[0]} 1@${hosts[0]}" \
+    "log knows who wrote each version"
   "$1" || exit 1
   is "$(all_authors "$a/app")" "$authors" "the authors survive $1"
   is "$(log_of "$a/app/shown")" "$log" "so do those in the log"
