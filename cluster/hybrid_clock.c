@@ -5,6 +5,12 @@
  * million timestamps. A large reserve would push the clock further ahead at every restart. */
 #define COUNTER_RESERVE_MS 100
 
+#define MARK_BIT (1u << (QFS_CLOCK_ID_BITS - 1))
+#define MARKED_LEAD_MIN_MS 1000
+#define MARKED_LEAD_MAX_MS ((gint64)(MARK_BIT - 1) * QFS_CLOCK_LEAD_UNIT_MS)
+/* The start of 2020. Users choose lower timestamps, such as counters and nanoseconds since 1970. */
+#define MARKED_SINCE_MS G_GUINT64_CONSTANT(1577836800000)
+
 void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint64 ceiling) {
   g_assert(id < (1u << QFS_CLOCK_ID_BITS));
   *clock = (QfsHybridClock){.last = floor, .ceiling = ceiling, .id = id};
@@ -32,6 +38,22 @@ guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms) {
   g_assert(next > clock->last);
   clock->last = next;
   return next;
+}
+
+guint64 qfs_hybrid_clock_next_marked(QfsHybridClock *clock, gint64 wall_ms) {
+  const gint64 lead_ms = (gint64)(successor(clock) >> QFS_CLOCK_MS_SHIFT) - wall_ms;
+  QfsHybridClock marked = *clock;
+  if (lead_ms >= MARKED_LEAD_MIN_MS && lead_ms <= MARKED_LEAD_MAX_MS)
+    marked.id = MARK_BIT + (guint)((lead_ms + QFS_CLOCK_LEAD_UNIT_MS - 1) / QFS_CLOCK_LEAD_UNIT_MS);
+  const guint64 next = qfs_hybrid_clock_next(&marked, wall_ms);
+  clock->last = marked.last;
+  return next;
+}
+
+gint64 qfs_timestamp_lead_ms(guint64 timestamp) {
+  if ((timestamp & MARK_BIT) == 0 || timestamp >> QFS_CLOCK_MS_SHIFT < MARKED_SINCE_MS)
+    return 0;
+  return (gint64)(timestamp & (MARK_BIT - 1)) * QFS_CLOCK_LEAD_UNIT_MS;
 }
 
 guint64 qfs_hybrid_clock_wanted_ceiling(const QfsHybridClock *clock, gint64 wall_ms,

@@ -14,6 +14,11 @@
  * - Explicit timestamps: Timestamps supplied by users never advance the clock, even if they are
  *   far in the future.
  *
+ * After a crash, a clock starts at its ceiling and so leads the wall clock. A store with one coordinator
+ * then replaces the ID with a *mark*, which is 128 plus the lead in half seconds. The mark travels with the
+ * timestamp, so that a copy can tell when a change was really made. The writers of a store in etcd have
+ * IDs below 128.
+ *
  * Threading: the caller must serialize access to a clock. No function blocks.
  */
 #pragma once
@@ -22,6 +27,7 @@
 
 #define QFS_CLOCK_MS_SHIFT 22
 #define QFS_CLOCK_ID_BITS 8
+#define QFS_CLOCK_LEAD_UNIT_MS 500
 
 typedef struct {
   guint64 last;    /* The greatest timestamp issued so far, or the initial lower bound. */
@@ -36,6 +42,10 @@ void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint
 /* Returns the next timestamp, or 0 if that would exceed the clock's upper limit (`ceiling`). The
  * caller must then raise the limit and try again, unless the clock is stopped. */
 guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms);
+/* Like qfs_hybrid_clock_next, but marks a lead of one second up to about a minute. */
+guint64 qfs_hybrid_clock_next_marked(QfsHybridClock *clock, gint64 wall_ms);
+/* Returns the lead that `timestamp` is marked with, rounded up to QFS_CLOCK_LEAD_UNIT_MS, or 0. */
+gint64 qfs_timestamp_lead_ms(guint64 timestamp);
 /* Returns the upper limit for timestamps that the caller should save so that the clock can run
  * for another `ahead_ms` milliseconds. */
 guint64 qfs_hybrid_clock_wanted_ceiling(const QfsHybridClock *clock, gint64 wall_ms,

@@ -10,7 +10,7 @@ typedef struct {
   /* Number of replicas per key (K) of a new store. An existing store takes K from its nodes as
    * soon as enough of them have answered. */
   guint replicas;
-  guint coordinator_id; /* Identifier (0 to 255) that forms the low bits of every timestamp. */
+  guint coordinator_id; /* Identifier (0 to 255) that forms the low bits of a timestamp. */
   gboolean sync;
   gboolean compresses; /* The nodes compress new rows. */
   guint timeout_ms;

@@ -5,10 +5,8 @@
 #include "storage/record/expiry.h"
 #include "storage/record/opening.h"
 
-/* The range by which the clock of a store can lead after a crash. A smaller lead is the delay of a write, and a
- * greater one the choice of a user. */
-#define LEAD_MIN_MS 1000
-#define LEAD_MAX_MS (6 * 60 * 1000)
+/* A change can get its ctime this much earlier than its timestamp. */
+#define WRITE_DELAY_MS 1000
 
 gboolean copy_is_visible(const QfsRecord *record) {
   if (!qfs_record_exists(record))
@@ -47,40 +45,59 @@ gboolean copy_versions_differ(const CopyEntry *entry, const QfsRecord *source,
 typedef struct {
   guint64 timestamp;
   gint64 ctime_ns;
+  /* The ctime is that of the change. A copy gives a tombstone a later one, and so does any new entry to the
+   * directory of a floor. */
+  gboolean is_dated;
 } Change;
 
-static gint64 timestamp_ms(Change change) {
-  return (gint64)(change.timestamp >> QFS_CLOCK_MS_SHIFT);
-}
+/* The range of wall-clock times in which a change was made. */
+typedef struct {
+  gint64 earliest_ms, latest_ms;
+  gboolean was_ahead;
+} Period;
 
-/* A copy gives a tombstone a new ctime, so the change was no later than either of its times. */
-static gint64 made_ms(Change change) {
-  return MIN(timestamp_ms(change), change.ctime_ns / 1000000);
+static Period period_of(Change change) {
+  const gint64 timestamp_ms = (gint64)(change.timestamp >> QFS_CLOCK_MS_SHIFT),
+               lead_ms = qfs_timestamp_lead_ms(change.timestamp),
+               ctime_ms = change.ctime_ns / 1000000;
+  Period period = {timestamp_ms - lead_ms, timestamp_ms, lead_ms > 0};
+  if (period.was_ahead)
+    period.latest_ms = period.earliest_ms + QFS_CLOCK_LEAD_UNIT_MS;
+  const gboolean ctime_fits =
+      ctime_ms > period.earliest_ms - WRITE_DELAY_MS && ctime_ms <= period.latest_ms;
+  if (ctime_fits)
+    period.latest_ms = ctime_ms;
+  if (ctime_fits && change.is_dated)
+    period.earliest_ms = ctime_ms;
+  /* A user has chosen this timestamp, whose low bits only look like a mark. */
+  if (!ctime_fits && change.is_dated)
+    period.was_ahead = FALSE;
+  return period;
 }
 
 /* Returns the change that made `version`, which may be NULL, or else the later one that set a floor which the
  * other store lacks. */
 static Change last_change(const QfsRecord *version, Change floor, guint64 other_floor) {
-  const Change own =
-      version != NULL ? (Change){version->timestamp, version->attr.ctime_ns} : (Change){0};
+  Change own = {0};
+  if (version != NULL)
+    own = (Change){version->timestamp, version->attr.ctime_ns,
+                   qfs_record_exists(version) && !qfs_is_directory(version)};
   return floor.timestamp > other_floor && floor.timestamp >= own.timestamp ? floor : own;
 }
 
 static gboolean wins_by_lead(Change winner, Change loser) {
-  const gint64 lead_ms = timestamp_ms(winner) - made_ms(winner);
-  return winner.timestamp > loser.timestamp && made_ms(winner) < made_ms(loser) &&
-         lead_ms >= LEAD_MIN_MS && lead_ms <= LEAD_MAX_MS;
+  const Period won = period_of(winner);
+  return won.was_ahead && winner.timestamp > loser.timestamp &&
+         won.latest_ms < period_of(loser).earliest_ms;
 }
 
 gboolean copy_entry_is_unordered(const CopyEntry *entry, const QfsRecord *source) {
   static const CopyEntry above_root = {0};
   const CopyEntry *dir = entry->parent != NULL ? entry->parent : &above_root;
-  const Change of_source =
-      last_change(source, (Change){dir->source_floor, dir->source_floor_ns}, dir->target_floor);
+  const Change of_source = last_change(
+      source, (Change){dir->source_floor, dir->source_floor_ns, FALSE}, dir->target_floor);
   const Change of_target = last_change(
-      entry->target, (Change){dir->target_floor, dir->target_floor_ns}, dir->source_floor);
-  const gboolean is_contradicted =
-      (entry->config->is_source_embedded && wins_by_lead(of_source, of_target)) ||
-      (entry->config->is_target_embedded && wins_by_lead(of_target, of_source));
-  return is_contradicted && copy_versions_differ(entry, source, entry->target);
+      entry->target, (Change){dir->target_floor, dir->target_floor_ns, FALSE}, dir->source_floor);
+  return (wins_by_lead(of_source, of_target) || wins_by_lead(of_target, of_source)) &&
+         copy_versions_differ(entry, source, entry->target);
 }

@@ -83,6 +83,26 @@ for change in 'echo new >c/f' 'echo newer >c/f' 'rm c/f' 'echo again >c/f' 'rm -
 done
 is "$(cat "$to/c/f")" last "it has the last value"
 
+# A later entry and a copy renew the ctimes of a directory and of a tombstone. Without those, a timestamp tells the time
+# of its change to half a second.
+crash "$mnt"
+mkdir "$mnt/d" && mv "$mnt/c" "$mnt/old" && mv "$mnt/d" "$mnt/c" && sleep 0.6 && echo later >"$to/c/f" &&
+  touch "$mnt/c/other" || exit 1
+fails_with 1 "c/f: skipped" "a later entry does not hide that a directory was replaced earlier" \
+  "$QUORUMFS" copy -q --merge "$mnt" "$to"
+crash "$mnt"
+rm "$mnt/c/f" && sleep 0.6 && echo later >"$to/c/f" && "$QUORUMFS" copy -q "$mnt" "store=$work/third" || exit 1
+fails_with 1 "c/f: skipped" "nor does a third store hide an earlier deletion" \
+  "$QUORUMFS" copy -q --merge "store=$work/third" "$to"
+
+unmount_store && rm -r "$store" && mount_store nodes=1 || exit 1
+for low_bits in 0 255; do
+  "$QUORUMFS" put -q "$mnt/chosen$low_bits" high --timestamp $((($(now_ms) + 30000 << 22) + low_bits))
+  sleep 0.01 && echo low >"$to/chosen$low_bits"
+done
+"$QUORUMFS" copy -q --merge "$mnt" "$to"
+is "$? $(cat "$to/chosen0") $(cat "$to/chosen255")" "0 high high" "a user's timestamp in the near future wins"
+
 is_empty "$("$QUORUMFS" copy -q --dry-run "$mnt" "store=$work/new" 2>&1)" "a dry run into a new store gives no warning"
 "$QUORUMFS" umount -q "$to"
 finish

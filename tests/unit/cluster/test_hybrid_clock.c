@@ -67,6 +67,25 @@ static void test_counter_overflow_carries_into_milliseconds(void) {
   g_assert_cmpuint(last, >, MS(2));
 }
 
+static void test_marks_tell_the_lead(void) {
+  g_test_message("Marked timestamps increase, and tell how far the clock led the wall clock.");
+  const gint64 ceiling_ms = G_GINT64_CONSTANT(1800000000000);
+  QfsHybridClock clock;
+  qfs_hybrid_clock_init(&clock, 0, MS(ceiling_ms), G_MAXUINT64);
+  guint64 last = 0;
+  for (gint64 lead_ms = 61000; lead_ms > -2000; lead_ms -= 7) {
+    const guint64 now = qfs_hybrid_clock_next_marked(&clock, ceiling_ms - lead_ms);
+    const gint64 marked_ms = qfs_timestamp_lead_ms(now);
+    g_assert_cmpuint(now, >, last);
+    if (lead_ms < 1000)
+      g_assert_cmpint(marked_ms, ==, 0);
+    else
+      g_assert_true(marked_ms >= lead_ms && marked_ms < lead_ms + QFS_CLOCK_LEAD_UNIT_MS);
+    last = now;
+  }
+  g_assert_cmpint(qfs_timestamp_lead_ms(255), ==, 0);
+}
+
 static void test_paused_time_does_not_count_as_elapsed(void) {
   g_test_message(
       "Time during which the whole process was paused does not count, but ordinary sleeping does.");
@@ -97,6 +116,7 @@ int main(int argc, char **argv) {
                   test_timestamps_are_not_reused_after_a_restart);
   g_test_add_func("/cluster/clock/counter-overflow-carries-into-milliseconds",
                   test_counter_overflow_carries_into_milliseconds);
+  g_test_add_func("/cluster/clock/marks-tell-the-lead", test_marks_tell_the_lead);
   g_test_add_func("/cluster/clock/paused-time-does-not-count-as-elapsed",
                   test_paused_time_does_not_count_as_elapsed);
   return g_test_run();
