@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 /* A program is left alone, because it could not be started while it is open. The mode that counts is that
@@ -30,16 +31,16 @@ void cli_raise_inotify_event_until(const CliPath *found, gint64 until_us) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0)
     return;
-  if (fork() == 0) {
+  const pid_t child = fork();
+  if (child == 0) {
     close_all_but(found->store->root, ends[1]);
-    /* The caller may unmount the store as soon as the pipe is closed, so nothing must keep it busy. */
-    if (chdir("/") == 0)
-      cli_raise_inotify_event(found);
-    close(found->store->root);
+    cli_raise_inotify_event(found);
     _exit(0);
   }
   close(ends[1]);
   const gint64 wait_ms = (until_us - g_get_monotonic_time()) / 1000;
-  poll(&(struct pollfd){.fd = ends[0], .events = POLLIN}, 1, (int)CLAMP(wait_ms, 0, G_MAXINT));
+  struct pollfd end = {.fd = ends[0], .events = POLLIN};
+  if (child > 0 && poll(&end, 1, (int)CLAMP(wait_ms, 0, G_MAXINT)) > 0)
+    waitpid(child, NULL, 0);
   close(ends[0]);
 }

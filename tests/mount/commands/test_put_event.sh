@@ -22,6 +22,17 @@ is "$(events --mode 644 key data)" 1 "a program that becomes data raises the eve
 is "$(events --mode 755 key '#!/bin/sh')" 0 "data that becomes a program does not"
 is "$(events --mode 644 --ttl 1h key lease)" 1 "a key with a deadline raises the event"
 
+python3 - "$QUORUMFS" put -q --ttl 1h key lease <<'END'
+import ctypes, os, subprocess, sys
+ctypes.CDLL(None).prctl(36, 1)  # PR_SET_CHILD_SUBREAPER
+subprocess.run(sys.argv[1:], check=True)
+try:
+    sys.exit(f"orphan {os.wait()}")
+except ChildProcessError:
+    pass
+END
+is $? 0 "a put with a deadline leaves no process for others to reap"
+
 # Here strace delays the event for twenty seconds, as a busy directory could. The pipe ends with the put.
 strace -f -o /dev/null -P "$mnt/lease" -e inject=close:delay_enter=20s:when=1 bash -c \
   'SECONDS=0 && reply=$("$0" put --ttl 10s lease held) && echo "$reply $((SECONDS < 20))"' "$QUORUMFS" >"$work/said"
