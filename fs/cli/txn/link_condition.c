@@ -3,25 +3,32 @@
 
 #include "fs/cli/common/refusal.h"
 
-#include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/xattr.h>
 
-static gboolean is_timestamp_of_target(const char *link, guint64 timestamp) {
+/* Returns the timestamp that `get` reports for `path`, or 0 if it would find no key. */
+static guint64 timestamp_of_key(const char *path) {
   char text[32] = "";
-  if (getxattr(link, "user.quorumfs.timestamp", text, sizeof text - 1) >= 0)
-    return strtoull(text, NULL, 10) == timestamp;
-  return errno == ENOENT && timestamp == 0;
+  if (!g_file_test(path, G_FILE_TEST_IS_REGULAR) ||
+      getxattr(path, "user.quorumfs.timestamp", text, sizeof text - 1) < 0)
+    return 0;
+  return strtoull(text, NULL, 10);
 }
 
 gboolean cli_refuse_link_condition(const char *path, const CliAction *action) {
-  if (action->verb != CLI_VERB_DELETE || !action->has_condition ||
-      !g_file_test(path, G_FILE_TEST_IS_SYMLINK) ||
-      !is_timestamp_of_target(path, action->if_timestamp))
+  struct stat st;
+  if (action->verb != CLI_VERB_DELETE || !action->has_condition || lstat(path, &st) != 0 ||
+      S_ISREG(st.st_mode) || timestamp_of_key(path) != action->if_timestamp)
     return FALSE;
-  cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
-             "%s: this is a symbolic link, but the given timestamp is its target's; 'quorumfs get "
-             "--json --recursive' of the directory shows the link's own",
-             path);
+  if (S_ISLNK(st.st_mode))
+    cli_refuse(
+        CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
+        "%s: this is a symbolic link, but the given timestamp is its target's; 'quorumfs get "
+        "--json --recursive' of the directory shows the link's own",
+        path);
+  else
+    cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE, "%s: this exists, but is not a key",
+               path);
   return TRUE;
 }
