@@ -109,6 +109,10 @@ for place in node-3 disk/node; do
   passes "a node waits for its disk at $place inside the store" \
     within 60 advises "mount the disk that holds $store/$place;"
 done
+unmount_store
+mount_store "node3=$store/node-3" || exit 1
+passes "so it does if an option names its default directory" \
+  within 60 advises "mount the disk that holds $store/node-3;"
 is_empty "$(find inner/{node-3,disk} -mindepth 1)" "nothing is written beneath those disks"
 "$QUORUMFS" nodes -q "$mnt" 3 replace
 passes "replace rebuilds a node in its empty directory" within 60 is_up 3
