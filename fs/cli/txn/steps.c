@@ -2,6 +2,7 @@
  * key or value is ever taken for a step. */
 #include "fs/cli/txn/entry.h"
 
+#include "fs/cli/common/refusal.h"
 #include "fs/util/ttl.h"
 #include "storage/record/record.h"
 
@@ -39,7 +40,8 @@ static GBytes *load(const char *path) {
     fclose(file);
   if (error == 0)
     return g_bytes_new(data, len);
-  cli_fail(cli_code(error), "txn: cannot load '%s': %s", path, g_strerror(error));
+  cli_refuse(cli_code(error), cli_reason(error), "txn: cannot load '%s': %s", path,
+             g_strerror(error));
   return NULL;
 }
 
