@@ -68,6 +68,8 @@ for place in replica.db:200 replica.db-wal:8 replica.db-redo:8; do
   mount_store && write_all newer && sync "$mnt" || exit 1
   # After a crash the WAL may have the database's first page too, and the node then repairs itself without a move.
   if [ "$file" = replica.db ]; then unmount_store; else crash_store; fi || exit 1
+  # The mirror of the redo log would repair it, if the crash happened to leave synced entries there.
+  [ "$file" != replica.db-redo ] || rm -f "$store/node-2/replica.db-mirror"
   spoil "$store/node-2/$file" "${place#*:}"
   mount_store
   passes "a bad sector in $file: status advises a move" within 60 status_has "remount with -o node2=NEW-DIR"

@@ -67,10 +67,12 @@ mkdir "$mnt/many"
 passes "$films more large files are written" \
   bash -c "for i in {1..$films}; do random_bytes 300000 >'$mnt/many/film'\$i || exit 1; done"
 within 60 is_durable
+pause_daemon # Otherwise it could repair one node's copy from another that is not yet damaged.
 for i in 1 2 3; do
   data=$store/node-$i/replica.db-data
   dd if=/dev/zero of="$data" bs=64K count=$(($(stat -c %s "$data") / 65536)) conv=notrunc status=none
 done
+kill -CONT "$daemon"
 has "$("$QUORUMFS" scrub "$mnt")" "and $((films - 3)) more" "scrub finds every file whose copies are all corrupt"
 lost_names() {
   "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'
