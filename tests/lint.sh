@@ -25,12 +25,17 @@ columns=120
 released=d0457f61
 
 # Prints the files that differ from that release. Fails if git cannot tell, as in a shallow clone.
-list_changes() { git diff --name-only --diff-filter=d "$released" -- && git ls-files --others --exclude-standard; }
+# A file that has lost its exemption counts too.
+list_changes() {
+  git diff --name-only --diff-filter=d "$released" -- && git ls-files --others --exclude-standard &&
+    git diff "$released" -- tests/lib/lint_exempt.txt | sed -n 's/^-\([a-z]\)/\1/p'
+}
 
 # includer_of HEADER: prints a C file through which clang-tidy sees the header, preferably the one of the same name.
 includer_of() {
-  local includers other
-  includers=$(grep -rlF --include='*.[ch]' "#include \"$1\"" cluster fs storage tests | sort)
+  local includers other places=(cluster fs storage)
+  [[ $1 != tests/* ]] || places=(tests)
+  includers=$(grep -rlF --include='*.[ch]' "#include \"$1\"" "${places[@]}" | without_exempt | sort)
   grep -m1 -xF "${1%.h}.c" <<<"$includers" || grep -m1 '\.c$' <<<"$includers" ||
     for other in $includers; do includer_of "$other"; done
 }

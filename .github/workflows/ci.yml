@@ -33,6 +33,8 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - run: sudo --preserve-env=QUORUMFS_MESON_ARGS tests/run.sh --full --strict
       - uses: actions/upload-artifact@v4
         if: failure()

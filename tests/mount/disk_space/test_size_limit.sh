@@ -112,7 +112,8 @@ within 60 counts_right # After a start, the last writes may still have to reach 
 is "$(used)" "$(sum)" "the count of used bytes is exact after kill -9"
 size=$(stat -c %s "$mnt/large") sum=$(cksum <"$mnt/large")
 head -c "$size" /dev/zero >"$work/equal"
-fails_with 1 "$full" "so is a put of equal length" bash -c '"$1" put "$2" - <"$3"' - "$QUORUMFS" "$mnt/large" "$work/equal"
+fails_with 1 "$full" "so is a put of equal length" \
+  bash -c '"$1" put "$2" - <"$3"' - "$QUORUMFS" "$mnt/large" "$work/equal"
 fails_with 1 "$full" "and a write in place" dd if=/dev/zero of="$mnt/large" bs=1 count=1 conv=notrunc status=none
 is "$(cksum <"$mnt/large")" "$sum" "the value is unchanged"
 passes "its mode and its name can still change" \

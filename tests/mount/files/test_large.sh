@@ -3,7 +3,7 @@
 # LARGE_MIB is the size of the value (default 256).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-mib=${LARGE_MIB:-$(sized 32 256)}
+mib=${LARGE_MIB:-$(sized 96 256)} limit_mib=$(sized 96 200)
 free_kib=$(df --output=avail -k "$work" | tail -1)
 if [ "$free_kib" -lt $((mib * 12 * 1024)) ]; then
   skip "a large value" "needs $((mib * 12)) MiB of disk, there are $((free_kib / 1024))"
@@ -21,7 +21,8 @@ diag "in: $(((copied - started) / 1000)) s, out: $((($(now_ms) - copied) / 1000)
 passes "the copy of the large file equals the original" cmp "$work/original" "$work/back"
 rm "$work/back"
 peak_kib=$(awk '/^VmHWM/ { print $2 }' "/proc/$daemon/status")
-passes "the daemon's peak memory stays below 200 MiB ($((peak_kib / 1024)) MiB)" test "$peak_kib" -lt $((200 * 1024))
+passes "the daemon's peak memory stays below its limit ($((peak_kib / 1024)) of $limit_mib MiB)" \
+  test "$peak_kib" -lt $((limit_mib * 1024))
 
 # The cost of a small write in the middle of the file does not depend on the size of the file.
 within 600 is_durable # Wait until the copied data is on disk, so that it is not counted.
@@ -38,8 +39,8 @@ passes "put streams a large value from standard input" \
   bash -c "'$QUORUMFS' put '$mnt/again' - <'$work/original' >/dev/null"
 passes "the value that put streamed equals the original" cmp "$work/original" "$mnt/again"
 peak_kib=$(awk '/^VmHWM/ { print $2 }' "/proc/$daemon/status")
-passes "the daemon's peak memory is still below 200 MiB after put ($((peak_kib / 1024)) MiB)" \
-  test "$peak_kib" -lt $((200 * 1024))
+passes "the daemon's peak memory is still below $limit_mib MiB after put ($((peak_kib / 1024)) MiB)" \
+  test "$peak_kib" -lt $((limit_mib * 1024))
 passes "rm removes the large files" rm "$mnt/large" "$mnt/again"
 
 # A new daemon that reads 90 MB of text must not take a page fault for each of their 22,000 pages.

@@ -55,8 +55,8 @@ is "$(summary 'ok 1\n# tolerated: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 s
 
 # The test burns CPU time only in a process that has left it, as a daemon does.
 python3 "$top/tests/lib/count_cpu.py" bash -c '(python3 -c "import time
-while time.process_time() < 0.3: pass" & echo $! >"$0"); while [ -e "/proc/$(cat "$0")" ]; do sleep 0.05; done; exit 3' \
-  "$work/orphan" 2>"$work/stderr"
+while time.process_time() < 0.3: pass" & echo $! >"$0")
+  while [ -e "/proc/$(cat "$0")" ]; do sleep 0.05; done; exit 3' "$work/orphan" 2>"$work/stderr"
 is $? 3 "count_cpu.py passes on the status of its test"
 jq -nc --rawfile stderr "$work/stderr" \
   '{name: "t", result: "FAIL", stdout: "ok 1 - early\nnot ok 2\n1..2", stderr: $stderr}' >"$work/log.json"
