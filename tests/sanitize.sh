@@ -15,8 +15,8 @@ Usage: tests/sanitize.sh program NAME...
        tests/sanitize.sh address | mounts | thread
        tests/sanitize.sh fuzz acl|conf|replica|requests [ARGUMENT]...
 
-  program  Runs the named mount tests with AddressSanitizer and UndefinedBehaviorSanitizer. This
-           is the test sanitize-program of `tests/run.sh --full`.
+  program  Runs the named mount tests with AddressSanitizer and UndefinedBehaviorSanitizer. These
+           are the tests sanitize-program of `tests/run.sh --full` and sanitize-etcd of --release.
   address  Runs the unit tests, the fuzz corpus and some simulator seeds in the same build. This
            is the test sanitize-address of `tests/run.sh --release`.
   mounts   Runs a few mount tests with ThreadSanitizer. This is the test sanitize-mounts of

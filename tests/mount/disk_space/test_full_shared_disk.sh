@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 overwrite_wait=60s
-mount_shared_disk 60m
+mount_shared_disk "$(sized 40m 60m)"
 mount_store || exit 1
 random_bytes 500000 >"$work/value"
 for i in 1 2 3 4 5; do echo "kept $i" >"$mnt/kept$i"; done
