@@ -75,6 +75,7 @@ class Pairs(Trial):
 
     def finish(self):
         # Whether a time can be restored depends on the automatic snapshots, so no random step follows that.
+        self.perform("read_past", "before", 0)
         self.perform("restore", "time", 0, "")
         self.perform("restore", "restore", -1, "")
 
