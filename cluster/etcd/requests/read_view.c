@@ -9,21 +9,32 @@
 
 #include <string.h>
 
+/* A store counts as busy for this long after a commit. */
+#define BUSY_US G_USEC_PER_SEC
+
 /* The head key takes one operation of a request. */
 G_STATIC_ASSERT(1 + QFS_LIST_OTHERS_MAX + 1 <= ETCD_OPS_MAX);
 
 /* ---- Opening and closing ---- */
 
+/* Returns TRUE if commits are arriving. etcd is then up, and a view that it has confirmed is worth a
+ * round trip, because no later commit can make the reader start again. */
+static gboolean is_busy(const EtcdHost *host) {
+  const EtcdSlot *head = etcd_mirror_find(&host->mirror, etcd_mirror_head_key(&host->mirror));
+  return head != NULL && host->stepped_us - head->seen_us < BUSY_US;
+}
+
 static void step_view(EtcdCall *call) {
   EtcdHost *host = call->host;
-  if (call->request->snapshots.action == QFS_SNAPSHOTS_OPEN_VIEW) {
+  QfsSnapshotsRequest *view = &call->request->snapshots;
+  if (view->action == QFS_SNAPSHOTS_OPEN_VIEW) {
     const gint64 copied = etcd_view_copy_revision(host);
-    if (copied != 0 && etcd_call_is_confirmed(call))
-      call->request->snapshots.id = (guint64)copied;
-    else if (etcd_mirror_confirm(&host->mirror, call->since_us))
-      call->request->snapshots.id = (guint64)MAX(host->io.revision, host->mirror.applied);
-    else
+    const gboolean may_be_stale = view->is_quick && copied != 0 && !is_busy(host);
+    if (may_be_stale ? !etcd_call_is_confirmed(call)
+                     : !etcd_mirror_confirm(&host->mirror, call->since_us))
       return;
+    view->id = (guint64)(copied != 0 ? copied : MAX(host->io.revision, host->mirror.applied));
+    view->is_incomplete = host->mirror.confirmed_us < call->since_us;
   }
   etcd_call_answer(call, QFS_OK);
 }
@@ -190,7 +201,7 @@ static void read_copy(List *list) {
 
 static void list_from_copy(List *list) {
   EtcdCall *call = &list->call;
-  if (call->request == NULL || !etcd_view_copy_require_shown(&list->copied, call))
+  if (call->request == NULL || !etcd_view_copy_require_shown(call))
     return;
   call->request->list.entries = g_steal_pointer(&list->copied.files);
   etcd_call_answer(call, QFS_OK);

@@ -1,6 +1,5 @@
 /* view_copy.c - reads the files of a read view from the copy in memory. See view_copy.h. */
 #include "cluster/etcd/requests/view_copy.h"
-#include "storage/record/expiry.h"
 
 static gint64 revision_of(const EtcdCall *call) {
   return (gint64)call->request->snapshot;
@@ -43,27 +42,7 @@ const QfsRecord *etcd_view_copy_add(EtcdViewCopy *view, EtcdCall *call, const Et
   return file;
 }
 
-/* Returns TRUE if the deadline of `file` has passed, but its key may have a later version. */
-static gboolean may_be_renewed(const EtcdCall *call, const QfsRecord *file) {
-  const EtcdMemoryCopy *copy = &call->host->mirror.copy;
-  const gint64 deadline_ms = qfs_expiry_of(file);
-  if (deadline_ms == 0 || deadline_ms > etcd_store_clock_now_ns(&call->host->clock) / 1000000)
-    return FALSE;
-  if (!etcd_copy_covers(copy, ETCD_ENTRIES))
-    return TRUE;
-  const EtcdSlot *now = etcd_copy_get(copy, etcd_file_key(ETCD_ENTRIES, file->key).text);
-  return now->value != NULL && now->revision > revision_of(call);
-}
-
-gboolean etcd_view_copy_require_shown(EtcdViewCopy *view, EtcdCall *call) {
-  for (guint i = 0; i < view->files->len; i++) {
-    if (!etcd_call_confirm_expiry(call, view->files->pdata[i]))
-      return FALSE;
-    if (may_be_renewed(call, view->files->pdata[i])) {
-      etcd_call_answer(call, QFS_STALE);
-      return FALSE;
-    }
-  }
+gboolean etcd_view_copy_require_shown(EtcdCall *call) {
   return etcd_call_require_visible(call, MIN(revision_of(call), call->host->mirror.head));
 }
 

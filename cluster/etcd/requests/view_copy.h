@@ -2,7 +2,8 @@
  *
  * Suppose that a service reads a certificate and its key while etcd is down. The view is then the
  * revision at which the copy stands. The copy answers only as long as no commit has followed the view,
- * so it shows exactly what etcd would. Later reads of the view go to etcd.
+ * so it shows exactly what etcd would. Later reads of the view go to etcd. A file that looks expired
+ * in such a view may have been renewed, which the reader must check (fs/control/scan.c).
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.
  */
@@ -23,7 +24,6 @@ gboolean etcd_view_copy_begin(EtcdViewCopy *view, const EtcdCall *call);
 /* Adds the file of `entry`, a slot of the copy, and returns it borrowed. If it is absent or corrupt,
  * answers the call with QFS_IO and returns NULL. */
 const QfsRecord *etcd_view_copy_add(EtcdViewCopy *view, EtcdCall *call, const EtcdSlot *entry);
-/* Returns TRUE if the call may show the files. Otherwise it must wait, or it has been answered with
- * QFS_STALE, because a file that looks expired in the view has been renewed. */
-gboolean etcd_view_copy_require_shown(EtcdViewCopy *view, EtcdCall *call);
+/* Returns TRUE if the call may show its files. Otherwise it must wait. */
+gboolean etcd_view_copy_require_shown(EtcdCall *call);
 void etcd_view_copy_clear(EtcdViewCopy *view);

@@ -9,7 +9,8 @@ a=$work/a b=$work/b
 start_relay() {
   start_server relay python3 "$top/tests/lib/relay.py" "$etcd_host" 23911:23791 && within 60 listens 23911
 }
-start_etcd single && mount_host a && start_relay && mkdir "$work/model" "$a"/{tree,leases,bulk} || exit 1
+start_etcd single && mount_host a && start_relay || exit 1
+mkdir -p "$work/model" "$a"/{tree,leases,service/state,bulk} || exit 1
 
 change() { python3 "$top/tests/mount/etcd/stale_reads.py" change "$a/tree" "$@"; } # SEED COUNT
 age() { python3 "$top/tests/mount/etcd/stale_reads.py" age "$b/tree"; }
@@ -89,17 +90,37 @@ pause_process "$(server_pid relay)" && are_refused "flock -x small true"
 kill -CONT "$(server_pid relay)" && catch_up || exit 1
 passes "the refused lock blocks no other host" flock -w 120 "$a/small" true
 
+metric_of_gets() { awk '$1 == "quorumfs_gets_total" { print $2 }' "$b/.quorumfs/metrics"; }
+has_read() { (($(metric_of_gets) >= $1)); }
+cp "$work/large" "$a/service" || exit 1
 # The renewal must precede the deadline. A slow machine gets more time for that.
 for ttl in 3 12 48; do
-  for name in cached uncached ended; do "$QUORUMFS" put -q "$a/leases/$name" alive --ttl ${ttl}s; done
+  for key in leases/cached leases/uncached service/state/renewed leases/ended; do
+    "$QUORUMFS" put -q "$a/$key" alive --ttl ${ttl}s
+  done
   catch_up && cat "$b/leases/cached" >/dev/null && pause_process "$(server_pid relay)" &&
-    setfattr -n user.quorumfs.ttl -v 1h "$a"/leases/{cached,uncached} && break
+    setfattr -n user.quorumfs.ttl -v 1h "$a"/leases/{cached,uncached} "$a/service/state/renewed" && break
   kill -CONT "$(server_pid relay)"
 done
 within 120 test ! -e "$a/leases/ended" || exit 1
 within 120 not stat "$b/leases/ended" # The clocks of the hosts differ a little.
+"$QUORUMFS" get --json --recursive "$b/leases" &>"$work/refused" &
+refused=$!
 are_refused "cat leases/cached" "cat leases/uncached" "ls leases" "cat large" "flock -s small true" "env ./script"
-kill -CONT "$(server_pid relay)" && catch_up || exit 1
+wait $refused
+has "$(cat "$work/refused")" "keys that have just changed or expired" "so does a get of a tree with such a key"
+# These commands open their view during the outage. A large file delays the renewed key until etcd answers.
+gets=$(metric_of_gets)
+"$QUORUMFS" get --json --recursive "$b/service" >"$work/listed" &
+lister=$!
+within 60 has_read $((gets + 2)) && gets=$(metric_of_gets) || exit 1
+"$QUORUMFS" session "$b" <<<'{"id": 1, "get": ["large", "service/state/renewed"]}' >"$work/named" &
+session=$!
+within 60 has_read $((gets + 2)) && kill -CONT "$(server_pid relay)" && catch_up || exit 1
+wait $lister
+is "$? $(grep -c '"alive"' "$work/listed")" "0 1" "a get of a tree that outlasts the outage shows a renewed key"
+wait $session
+is "$? $(jq -r '.entries[1].value' "$work/named")" "0 alive" "so does a get of several keys"
 is "$(cd "$b/leases" && echo * "$(cat cached)")" "cached uncached alive" "the renewed keys are there when etcd answers"
 
 random_bytes 60K >"$work/value"

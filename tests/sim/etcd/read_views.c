@@ -5,13 +5,23 @@
 
 #define FILES 80
 
-static guint64 open_view(Site *site, Host *host) {
+static QfsRequest *view_request(gboolean accepts_stale) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
   request->snapshots.action = QFS_SNAPSHOTS_OPEN_VIEW;
+  request->snapshots.is_quick = accepts_stale;
+  return request;
+}
+
+static QfsSnapshotsRequest open_for_get(Site *site, Host *host) {
+  QfsRequest *request = view_request(TRUE);
   g_assert_cmpint(site_submit(site, host, request), ==, QFS_OK);
-  const guint64 id = request->snapshots.id;
+  const QfsSnapshotsRequest view = request->snapshots;
   qfs_request_free(request);
-  return id;
+  return view;
+}
+
+static guint64 open_view(Site *site, Host *host) {
+  return open_for_get(site, host).id;
 }
 
 static QfsRequest *list_request(guint64 view, const char *after, guint limit) {
@@ -131,8 +141,7 @@ static void test_copy_serves_an_outage(void) {
   }
 
   site_run(site, SITE_STALE_MS / 2);
-  QfsRequest *late = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
-  late->snapshots.action = QFS_SNAPSHOTS_OPEN_VIEW;
+  QfsRequest *late = view_request(TRUE);
   g_assert_cmpint(site_submit(site, reader, late), ==, QFS_NO_QUORUM);
   qfs_request_free(late);
 }
@@ -157,7 +166,8 @@ static void test_copy_mixes_no_revisions(void) {
   g_assert_cmpint(size_in(site, reader, open_view(site, reader), "changed"), ==, 2);
 }
 
-/* Another host may have renewed the key, so the view must not show it as expired. */
+/* Another host may have renewed the key, so the present version, by which a reader checks a stale view,
+ * must not look expired. */
 static void test_copy_expires_nothing(void) {
   g_autoptr(Site) site = site_new();
   Host *writer = site_mount(site, &site->live, 0), *reader = mount_with_copy(site);
@@ -171,13 +181,41 @@ static void test_copy_expires_nothing(void) {
   reader->cut_until_us = G_MAXINT64;
   g_assert_cmpint(size_in(site, reader, open_view(site, reader), "lease"), ==, 1);
   site_run(site, 3000);
-  g_assert_cmpint(size_in(site, reader, open_view(site, reader), "lease"), ==, -QFS_NO_QUORUM);
+  g_assert_true(open_for_get(site, reader).is_incomplete);
+  g_assert_cmpint(size_in(site, reader, 0, "lease"), ==, -QFS_NO_QUORUM);
+}
+
+static void test_stale_only_on_request(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0), *reader = mount_with_copy(site);
+  site_run(site, 2000);
+  reader->cut_until_us = site->live.now_us + 1000 * MS;
+  g_assert_cmpint(site_put(site, writer, "new", 3), ==, QFS_OK);
+  g_assert_true(open_for_get(site, reader).is_incomplete);
+  QfsRequest *current = view_request(FALSE);
+  g_assert_cmpint(site_submit(site, reader, current), ==, QFS_OK);
+  g_assert_false(current->snapshots.is_incomplete);
+  g_assert_cmpint(size_in(site, reader, current->snapshots.id, "new"), ==, 3);
+  qfs_request_free(current);
+}
+
+/* A renewal ends only a stale view, so a busy writer must not meet any. */
+static void test_busy_store_is_confirmed(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0), *reader = mount_with_copy(site);
+  for (guint i = 1; i < 20; i++) {
+    g_assert_cmpint(site_put(site, writer, "key", i), ==, QFS_OK);
+    site_run(site, 100);
+    g_assert_false(open_for_get(site, reader).is_incomplete);
+  }
 }
 
 void read_views_add(void) {
   harness_add("/etcd/read-views/copy-serves-an-outage", test_copy_serves_an_outage);
   harness_add("/etcd/read-views/copy-mixes-no-revisions", test_copy_mixes_no_revisions);
   harness_add("/etcd/read-views/copy-expires-nothing", test_copy_expires_nothing);
+  harness_add("/etcd/read-views/stale-only-on-request", test_stale_only_on_request);
+  harness_add("/etcd/read-views/busy-store-is-confirmed", test_busy_store_is_confirmed);
   harness_add("/etcd/read-views/pages-show-one-revision", test_pages_show_one_revision);
   harness_add("/etcd/read-views/compaction-ends-view", test_compaction_ends_view);
 }
