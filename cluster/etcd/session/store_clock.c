@@ -137,6 +137,7 @@ typedef struct {
   gint64 source_age; /* The revision at which that session began. */
   /* There is a source, and it is older than this session or this session is read-only. */
   gboolean follows_source;
+  Sample newest;        /* The last sample of any source. */
   Sample neighbour;     /* The sample of a source that has this host's monotonic clock. */
   Sample answer;        /* The first sample of a source that answers this session's question. */
   gint64 last_question; /* The revision of the newest sample of a session that has the time. */
@@ -170,6 +171,8 @@ static void note_source(const EtcdStoreClock *clock, Others *others, const Sampl
     others->source_age = age;
     others->source = *sample;
   }
+  if (sample->written > others->newest.written)
+    others->newest = *sample;
   if (sample->clock_id != 0 && sample->clock_id == mirror_of(clock)->io->env->clock_id &&
       sample->written > others->neighbour.written)
     others->neighbour = *sample;
@@ -286,20 +289,31 @@ static gboolean is_recent(const EtcdStoreClock *clock, const Sample *sample) {
          sample->seen_us - clock->asked_us <= RECENT_US;
 }
 
+/* Takes the time from the wall clock whenever that has been set. */
+static void follow_wall_clock(EtcdStoreClock *clock) {
+  if (ABS(wall_offset_us(clock) - clock->wall_offset_us) > SKEW_CHANGE_US)
+    clock->offset_us = clock->wall_offset_us = wall_offset_us(clock);
+}
+
 /* Follows the writers' samples on a host that may only read ("Hosts without a session" in
  * store_clock.h). */
 static void observe(EtcdStoreClock *clock, const Others *others) {
-  const Sample *source = &others->source;
+  const Sample *sample = &others->newest;
+  if (!clock->has_observed)
+    follow_wall_clock(clock);
   if (others->neighbour.is_set) {
     clock->offset_us = writer_offset_us(&others->neighbour);
-  } else if (source->is_set &&
-             (is_recent(clock, source) || clock->offset_us < earliest_us(source))) {
-    clock->offset_us = earliest_us(source);
-  } else if (source->is_set && !clock->was_set) {
-    const gboolean is_plausible = clock->offset_us - earliest_us(source) <= sample_life_us(clock);
+    clock->has_observed = TRUE;
+  } else if (is_recent(clock, sample)) {
+    clock->offset_us = earliest_us(sample);
+    clock->has_observed = TRUE;
+  } else if (sample->is_set && clock->offset_us < earliest_us(sample)) {
+    clock->offset_us = earliest_us(sample);
+  } else if (sample->is_set && !clock->was_set) {
+    const gboolean is_plausible = clock->offset_us - earliest_us(sample) <= sample_life_us(clock);
     /* A session that neither writes nor ends is on a full etcd, which explains the old sample. */
-    const gboolean is_silent = monotonic_us(clock) - source->seen_us > sample_life_us(clock);
-    clock->awaited = is_plausible || is_silent ? 0 : source->session;
+    const gboolean is_silent = monotonic_us(clock) - sample->seen_us > sample_life_us(clock);
+    clock->awaited = is_plausible || is_silent ? 0 : sample->session;
   }
   if (clock->awaited != 0)
     etcd_mirror_reach(mirror_of(clock), G_MAXINT64);

@@ -29,11 +29,12 @@
  *   start it.
  * - A read-only session gives the time to nobody, and follows the oldest writable session even
  *   if that is younger.
- * - Hosts without a session: A host that may only read cannot ask. It takes a sample of the oldest
- *   writable session for the present time only if its own reads prove that the sample is recent. Any
- *   other sample, such as one from a reload or from the backlog of a watch, may be a dead writer's
- *   last, and is only a lower bound. The host starts from its wall clock. If that is ahead of the
- *   sample by more than a period and a lease, it waits for the next sample or the session's end.
+ * - Hosts without a session: A host that may only read cannot ask. It takes the newest sample of any
+ *   writable session for the present time, but only if its own reads prove that the sample is recent.
+ *   Any other sample, such as one from a reload or from the backlog of a watch, may be a dead writer's
+ *   last, and is only a lower bound. Until the first recent sample, the host follows its wall clock.
+ *   If that is ahead of the newest sample by more than a period and a lease, the mount waits for the
+ *   next sample or the session's end.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
  * may call etcd_store_clock_now_ns and etcd_store_clock_offset_us. None of them blocks. Failed writes
@@ -65,6 +66,9 @@ typedef struct {
    * the monotonic time in that session's last sample. They show a later session whether it may
    * continue with `offset_us`. */
   gint64 seen_head, wall_offset_us;
+  /* A host that may only read has seen a recent sample. Until then, it keeps its wall clock's offset in
+   * `wall_offset_us`. */
+  gboolean has_observed;
   gint64 look_us; /* When to compare the samples again. */
   EtcdFuture *future;
 } EtcdStoreClock;

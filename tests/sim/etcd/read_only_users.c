@@ -140,6 +140,32 @@ static void test_clock_ignores_a_dead_writer(void) {
   }
 }
 
+static void test_clock_follows_a_younger_writer(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *oldest = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  site_mount(site, &site->live, 0);
+  oldest->is_dead = TRUE;
+  site_unmount(site, oldest);
+  Host *reader = mount_skewed(site, MOUNT_READ_ONLY_USER | MOUNT_LONG_LEASE, 300000);
+  site_run(site, 31000);
+  g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
+}
+
+static void test_wall_clock_counts_until_a_report(void) {
+  g_autoptr(Site) site = site_at_noon();
+  site_unmount(site, site_mount(site, &site->live, 0));
+  Host *reader = mount_skewed(site, MOUNT_READ_ONLY_USER, HOUR_MS);
+  reader->skew_ms = 0;
+  site_run(site, 1000);
+  g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
+
+  site_mount(site, &site->live, 0);
+  site_run(site, 1000);
+  reader->skew_ms = HOUR_MS;
+  site_run(site, 1000);
+  g_assert_cmpint(ABS(lead_ms(reader)), <, 20);
+}
+
 /* The writer reports the time and leaves while the reader is cut off. */
 static void test_clock_ignores_a_backlog(void) {
   g_autoptr(Site) site = site_at_noon();
@@ -172,6 +198,10 @@ void read_only_users_add(void) {
   harness_add("/etcd/read-only-users/clock-follows-the-writer", test_clock_follows_the_writer);
   harness_add("/etcd/read-only-users/clock-ignores-a-dead-writer",
               test_clock_ignores_a_dead_writer);
+  harness_add("/etcd/read-only-users/clock-follows-a-younger-writer",
+              test_clock_follows_a_younger_writer);
+  harness_add("/etcd/read-only-users/wall-clock-counts-until-a-report",
+              test_wall_clock_counts_until_a_report);
   harness_add("/etcd/read-only-users/clock-ignores-a-backlog", test_clock_ignores_a_backlog);
   harness_add("/etcd/read-only-users/changes-are-refused-at-once",
               test_changes_are_refused_at_once);
