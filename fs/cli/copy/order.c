@@ -44,10 +44,9 @@ gboolean copy_versions_differ(const CopyEntry *entry, const QfsRecord *source,
 /* One store's last change of a name. */
 typedef struct {
   guint64 timestamp;
-  gint64 ctime_ns;
-  /* The ctime is that of the change. A copy gives a tombstone a later one, and so does any new entry to the
-   * directory of a floor. */
-  gboolean is_dated;
+  gint64 time_ns;
+  /* Otherwise the change may be earlier than `time_ns`, because each new entry advances a directory's ctime. */
+  gboolean is_exact;
 } Change;
 
 /* The range of wall-clock times in which a change was made. */
@@ -56,32 +55,33 @@ typedef struct {
   gboolean was_ahead;
 } Period;
 
+/* The time of an exact change counts for more than its mark. A write that must beat a copied timestamp
+ * inherits its mark, although it may be much later. */
 static Period period_of(Change change) {
   const gint64 timestamp_ms = (gint64)(change.timestamp >> QFS_CLOCK_MS_SHIFT),
                lead_ms = qfs_timestamp_lead_ms(change.timestamp),
-               ctime_ms = change.ctime_ns / 1000000;
-  Period period = {timestamp_ms - lead_ms, timestamp_ms, lead_ms > 0};
-  if (period.was_ahead)
-    period.latest_ms = period.earliest_ms + QFS_CLOCK_LEAD_UNIT_MS;
-  const gboolean ctime_fits =
-      ctime_ms > period.earliest_ms - WRITE_DELAY_MS && ctime_ms <= period.latest_ms;
-  if (ctime_fits)
-    period.latest_ms = ctime_ms;
-  if (ctime_fits && change.is_dated)
-    period.earliest_ms = ctime_ms;
-  /* A user has chosen this timestamp, whose low bits only look like a mark. */
-  if (!ctime_fits && change.is_dated)
-    period.was_ahead = FALSE;
-  return period;
+               marked_ms = timestamp_ms - lead_ms, time_ms = change.time_ns / 1000000;
+  const gboolean is_marked = lead_ms > 0, follows_mark = time_ms > marked_ms - WRITE_DELAY_MS;
+  if (change.is_exact && time_ms <= timestamp_ms)
+    return (Period){time_ms, time_ms, is_marked && follows_mark};
+  if (change.is_exact || !is_marked)
+    return (Period){marked_ms, timestamp_ms, FALSE};
+  const gint64 latest_ms = marked_ms + QFS_CLOCK_LEAD_UNIT_MS;
+  return (Period){marked_ms, follows_mark ? MIN(time_ms, latest_ms) : latest_ms, TRUE};
+}
+
+/* A tombstone from another store has a new ctime, and the time of its deletion as its mtime. */
+static Change change_of(const QfsRecord *version) {
+  const QfsAttr *attr = &version->attr;
+  const gboolean is_copied_tombstone = !qfs_record_exists(version) && attr->mtime_ns != 0;
+  return (Change){version->timestamp, is_copied_tombstone ? attr->mtime_ns : attr->ctime_ns,
+                  !qfs_is_directory(version)};
 }
 
 /* Returns the change that made `version`, which may be NULL, or else the later one that set a floor which the
  * other store lacks. */
 static Change last_change(const QfsRecord *version, Change floor, guint64 other_floor) {
-  Change own = {0};
-  if (version != NULL)
-    own = (Change){version->timestamp, version->attr.ctime_ns,
-                   qfs_record_exists(version) && !qfs_is_directory(version)};
+  const Change own = version != NULL ? change_of(version) : (Change){0};
   return floor.timestamp > other_floor && floor.timestamp >= own.timestamp ? floor : own;
 }
 

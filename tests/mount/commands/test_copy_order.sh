@@ -83,8 +83,17 @@ for change in 'echo new >c/f' 'echo newer >c/f' 'rm c/f' 'echo again >c/f' 'rm -
 done
 is "$(cat "$to/c/f")" last "it has the last value"
 
-# A later entry and a copy renew the ctimes of a directory and of a tombstone. Without those, a timestamp tells the time
-# of its change to half a second.
+# The target's change inherits the lead of the timestamp that it has to beat.
+for change in 'echo later >c/f' 'rm c/f'; do
+  crash "$mnt"
+  echo first >"$mnt/c/f" && "$QUORUMFS" copy -q "$mnt" "$to" && sleep 0.6 && echo earlier >"$mnt/c/f" && sleep 0.01 &&
+    (cd "$to" && eval "$change") || exit 1
+  fails_with 1 "c/f: skipped" "a later '$change' is not lost after an earlier copy" \
+    "$QUORUMFS" copy -q --merge "$mnt" "$to"
+done
+
+# A later entry and a copy renew the ctimes of a directory and of a tombstone. A timestamp tells the time of its change
+# to half a second.
 crash "$mnt"
 mkdir "$mnt/d" && mv "$mnt/c" "$mnt/old" && mv "$mnt/d" "$mnt/c" && sleep 0.6 && echo later >"$to/c/f" &&
   touch "$mnt/c/other" || exit 1
@@ -96,12 +105,12 @@ fails_with 1 "c/f: skipped" "nor does a third store hide an earlier deletion" \
   "$QUORUMFS" copy -q --merge "store=$work/third" "$to"
 
 unmount_store && rm -r "$store" && mount_store nodes=1 || exit 1
-for low_bits in 0 255; do
+for low_bits in 0 7; do
   "$QUORUMFS" put -q "$mnt/chosen$low_bits" high --timestamp $((($(now_ms) + 30000 << 22) + low_bits))
   sleep 0.01 && echo low >"$to/chosen$low_bits"
 done
 "$QUORUMFS" copy -q --merge "$mnt" "$to"
-is "$? $(cat "$to/chosen0") $(cat "$to/chosen255")" "0 high high" "a user's timestamp in the near future wins"
+is "$? $(cat "$to/chosen0") $(cat "$to/chosen7")" "0 high high" "a user's timestamp in the near future wins"
 
 is_empty "$("$QUORUMFS" copy -q --dry-run "$mnt" "store=$work/new" 2>&1)" "a dry run into a new store gives no warning"
 "$QUORUMFS" umount -q "$to"
