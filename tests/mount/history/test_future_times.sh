@@ -38,4 +38,12 @@ shifted() { QFS_CLOCK=$work/clock LD_PRELOAD=$lib/clockjump.so "$@"; }
 is "$(shifted "$QUORUMFS" get --at 20s "$mnt/g" 2>/dev/null)" same \
   "get --at still accepts that time for an unchanged key"
 unmount_store
+
+# The snapshot after a change is late if the daemon stands still meanwhile.
+clock 0
+store=$work/late mount_store snapshot_interval=60s || exit 1
+echo old >"$mnt/f" && has_snapshot old && clock 200 && echo new >"$mnt/f" && clock 1000 && has_snapshot new || exit 1
+is "$(cat "$at/-900s/f")" old "a late snapshot still proves a time well before the change"
+fails_with 1 "No such file" "but none between the change and the time when it was due" stat "$at/-770s"
+unmount_store
 finish
