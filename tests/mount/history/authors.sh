@@ -173,6 +173,9 @@ check_what_is_shown() {
 check_credits() {
   local dir=${mounts[0]}/credits writer=4001@${hosts[0]} later n=0
   mkdir "$dir" && cd "$dir" || exit 1
+  as 4001 "$q" put -q replaced one && as 4001 "$q" txn -q . put replaced two put added one
+  is "$(log_of added | cut -d ' ' -f 1 | cut -d = -f 2)" "$writer" \
+    "log names the author of a key that a transaction adds while it replaces another"
   for later in 'chmod 644 $1' 'chown 4002 $1' 'setfacl -m u:12:r $1' 'setfattr -n user.a -v b $1' 'touch $1' \
     'touch -m $1' 'ln $1 $1.link' 'mv $1 moved && mv moved $1'; do
     n=$((n + 1))
