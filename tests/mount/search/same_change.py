@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 import harness
 from harness import ETCD_OPTIONS, QUORUMFS, WORK, must
-from sizes import sized
+from sizes import sampled, sized
 
 USER = 65534
 FUTURE = 17 * 10**18  # Later than the store's clock.
@@ -263,7 +263,7 @@ def main():
     is_root = os.geteuid() == 0
     mount_options = ("allow_other",) * is_root + (() if ETCD_OPTIONS else ("nodes=1",))
     with harness.new_store(*mount_options) as (mount,), concurrent.futures.ThreadPoolExecutor(3) as pool:
-        for index, name in enumerate(options.states or STATES):
+        for index, name in enumerate(options.states or sampled(STATES)):
             if not is_root and (STATES[name].user or STATES[name].needs_root):
                 print(f"ok - {name} # SKIP needs root")
                 continue

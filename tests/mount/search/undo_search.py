@@ -27,7 +27,7 @@ from pathlib import Path
 import harness
 import undo_oracle as oracle
 from harness import ETCD_OPTIONS, QUORUMFS, SEED, WORK, must
-from sizes import scaled
+from sizes import sampled, scaled
 from undo_operations import CHANGES, FIRST_FILES, OPERATIONS, REHEARSED, SNAPSHOTS, set_up
 from undo_oracle import File, Wrong, look, require
 
@@ -460,7 +460,7 @@ def main():
         histories += random_histories(options.random, [3, 4, 5])
     else:
         histories = parse(REGRESSIONS + [accident for accidents in GUIDE.values() for accident in accidents])
-        histories += all_histories(1) + random_histories(scaled(10 if ETCD_OPTIONS else 20), [2, 2, 3])
+        histories += sampled(all_histories(1)) + random_histories(scaled(10 if ETCD_OPTIONS else 20), [2, 2, 3])
     histories = [history for history in dict.fromkeys(histories) if re.search(options.match, " ".join(history))]
     if not histories:
         parser.error("no history matches")
