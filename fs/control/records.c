@@ -45,12 +45,11 @@ static gboolean is_name_key(const char *key) {
 static gboolean fits_its_kind(const QfsRecord *version) {
   const mode_t mode = version->attr.mode;
   const gsize len = g_bytes_get_size(version->tail);
+  const QfsAttr times = {.mtime_ns = version->attr.mtime_ns, .ctime_ns = version->attr.ctime_ns};
   switch (version->kind) {
   case QFS_KIND_TOMBSTONE:
-    return len == 0 &&
-           memcmp(&version->attr, &(QfsAttr){.ctime_ns = version->attr.ctime_ns},
-                  sizeof(QfsAttr)) == 0 &&
-           version->attr.ctime_ns >= 0;
+    return len == 0 && memcmp(&version->attr, &times, sizeof times) == 0 && times.mtime_ns >= 0 &&
+           times.ctime_ns >= 0;
   case QFS_KIND_VALUE:
     return S_ISREG(mode) && len <= QFS_INLINE_MAX;
   case QFS_KIND_DIRECTORY:
