@@ -93,8 +93,9 @@ newest_entry() { "$QUORUMFS" log "$1" | grep -o 'trash-[0-9-]*' | head -n 1; }
 restore() { "$QUORUMFS" restore "$@" >"$work/said"; }
 for mode in delete wal; do
   d=$mnt/foreign-$mode
-  crash "$d" $mode && rm "$d"/* &&
-    create "$d" $mode 'delete from t' begin 'insert into t values (5, 5)' kill && rm "$d/db"
+  # The second database commits without journals, which would push the first one's out of the trash.
+  crash "$d" $mode && rm "$d"/* && create "$d" "${mode/delete/memory}" 'delete from t' "pragma journal_mode=$mode" \
+    begin 'insert into t values (5, 5)' kill && rm "$d/db"
   before=$(names "$d")
   fails_with 1 "from another time" "$mode: a database does not return next to the sidecar of another" \
     undelete --at "$(entry_of 2 "$d/db")" "$d/db"

@@ -14,10 +14,12 @@ mkdir app staged && echo good >app/conf && echo bad >staged/conf
 time=$(quiet_time) && mv app retired && mv staged app
 offer_gives app/conf bad "without a snapshot, a ctime only leads to an offer" 0 restore --at "$time" app/conf
 
+# These files age meanwhile. A removal is split if two deletions are further apart than the first file was old.
+mkdir twins && touch twins/{a,b}{1,2}
 mkdir papers && touch papers/{1..5} papers/lock && rm papers/lock && sleep 2.1 && rm -r papers
 is "$(q undelete --json papers 2>&1 | jq -c '[.choices[].deletions] | . == (sort | reverse) and length > 1')" true \
   "the offers begin with the largest removal"
-mkdir twins && touch twins/{a,b}{1,2} && rm twins/a? && sleep 2.1 && rm twins/b?
+rm twins/a? && sleep 2.1 && rm twins/b?
 is "$(q undelete --json twins 2>&1 | jq -c '[.choices[].names[0]]')" '["b1","a1"]' \
   "of two equal removals, the later one is offered first"
 
