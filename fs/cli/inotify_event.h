@@ -1,4 +1,4 @@
-/* inotify_event.h - tells the inotify watchers of a directory that `put` has changed a key.
+/* inotify_event.h - notifies the inotify watchers of a directory that `put` has changed a key.
  *
  * The daemon cannot raise inotify events, but opening the file for writing and closing it raises
  * IN_CLOSE_WRITE without another version. Failures are ignored, because the put has succeeded.
