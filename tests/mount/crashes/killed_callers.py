@@ -467,6 +467,9 @@ def kill_controls():
     write("trees/kept", b"new")
     set_latency(0)
     subprocess.run([QUORUMFS, "status", "--wait", "5m", "."], stdout=subprocess.DEVNULL, check=True)
+    # The passes of the killed callers may still run, and an unmount would leave their requests to the leak check.
+    for name in ("scrub", "gc") if has_nodes else ():
+        subprocess.run([QUORUMFS, name, "."], stdout=subprocess.DEVNULL, check=True)
     report(b"history=3h" in read(".quorumfs/config"), "controls: the later setting stays", read(".quorumfs/config"))
     report(not has_nodes or read(".quorumfs/nodes/1/state") == b"up\n", "controls: the later state of a node stays")
     report(read("trees/kept") == b"new", "controls: the later write stays")
