@@ -8,8 +8,6 @@
 #define MARK_BIT (1u << (QFS_CLOCK_ID_BITS - 1))
 #define MARKED_LEAD_MIN_MS 1000
 #define MARKED_LEAD_MAX_MS ((gint64)(MARK_BIT - 1) * QFS_CLOCK_LEAD_UNIT_MS)
-/* The start of 2020. Users choose lower timestamps, such as counters and nanoseconds since 1970. */
-#define MARKED_SINCE_MS G_GUINT64_CONSTANT(1577836800000)
 
 void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint64 ceiling) {
   g_assert(id < (1u << QFS_CLOCK_ID_BITS));
@@ -51,7 +49,7 @@ guint64 qfs_hybrid_clock_next_marked(QfsHybridClock *clock, gint64 wall_ms) {
 }
 
 gint64 qfs_timestamp_lead_ms(guint64 timestamp) {
-  if ((timestamp & MARK_BIT) == 0 || timestamp >> QFS_CLOCK_MS_SHIFT < MARKED_SINCE_MS)
+  if ((timestamp & MARK_BIT) == 0 || (timestamp >> QFS_CLOCK_MS_SHIFT) / 1000 < QFS_CLOCK_MIN_S)
     return 0;
   return (gint64)(timestamp & (MARK_BIT - 1)) * QFS_CLOCK_LEAD_UNIT_MS;
 }

@@ -28,6 +28,8 @@
 #define QFS_CLOCK_MS_SHIFT 22
 #define QFS_CLOCK_ID_BITS 8
 #define QFS_CLOCK_LEAD_UNIT_MS 500
+/* The start of 2020. An earlier timestamp is a user's choice, such as a counter or nanoseconds since 1970. */
+#define QFS_CLOCK_MIN_S 1577836800
 
 typedef struct {
   guint64 last;    /* The greatest timestamp issued so far, or the initial lower bound. */

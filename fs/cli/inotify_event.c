@@ -1,6 +1,8 @@
 /* inotify_event.c - see inotify_event.h. */
 #include "fs/cli/inotify_event.h"
 
+#include "fs/cli/history/common/compare.h"
+
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/wait.h>
@@ -13,7 +15,7 @@ void cli_raise_inotify_event(const CliPath *found) {
   struct stat st;
   if (file < 0 || fstat(file, &st) != 0 || !S_ISREG(st.st_mode) || (st.st_mode & 0111) != 0)
     return;
-  g_autofree char *same_file = g_strdup_printf("/proc/self/fd/%d", file);
+  g_autofree char *same_file = qfs_descriptor_path(file);
   cli_fd_close(open(same_file, O_WRONLY | O_NONBLOCK | O_CLOEXEC));
 }
 

@@ -16,8 +16,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* The clock of a store shows a time between the start of 2020 and a day from now. */
-#define STORE_CLOCK_MIN_S 1577836800
+/* The clock of a store shows a time between QFS_CLOCK_MIN_S and a day from now. */
 #define STORE_CLOCK_LEAD_MAX_S 86400
 
 typedef struct {
@@ -35,9 +34,8 @@ static gint64 clock_time_s(guint64 timestamp) {
  * record who chose its timestamp, so the store's timestamps are recognized by their range. */
 static void explain_superseded(const Change *change, guint64 stored) {
   const gint64 stored_s = clock_time_s(stored), now_s = g_get_real_time() / G_USEC_PER_SEC;
-  if (!change->action.has_timestamp ||
-      clock_time_s(change->action.timestamp) >= STORE_CLOCK_MIN_S || stored_s < STORE_CLOCK_MIN_S ||
-      stored_s > now_s + STORE_CLOCK_LEAD_MAX_S)
+  if (!change->action.has_timestamp || clock_time_s(change->action.timestamp) >= QFS_CLOCK_MIN_S ||
+      stored_s < QFS_CLOCK_MIN_S || stored_s > now_s + STORE_CLOCK_LEAD_MAX_S)
     return;
   g_autofree char *time = cli_time_text(stored_s);
   cli_note("%s: the store assigned the higher timestamp at about %s, as milliseconds since 1970 "
