@@ -264,7 +264,7 @@ static int print_text(const Restore *r) {
 /* Returns TRUE if `log` lists the argument of --at as a removal of the path, and that is no directory. */
 static gboolean is_listed_removal(const Restore *r) {
   int status;
-  g_auto(QfsVersion) live = qfs_version_find(r->rollback.live, r->history.key);
+  g_auto(CliFile) live = cli_file_find(r->rollback.live, r->history.key);
   g_autoptr(GArray) rows = qfs_timeline_rows(&r->history, &status);
   gint64 time_s; /* On a terminal, `log` names an automatic snapshot by its local time. */
   g_autofree char *utc =
@@ -280,7 +280,7 @@ static gboolean is_listed_removal(const Restore *r) {
 /* Refuses a path that the version lacks, since the user has probably chosen the wrong one. Undoing a
  * restore with its snapshot must remove the path that it has restored, however. Returns an exit status. */
 static int check_path(const Restore *r, json_t *snapshot) {
-  g_auto(QfsVersion) old = qfs_rollback_find_old(&r->rollback, r->history.key);
+  g_auto(CliFile) old = qfs_rollback_find_old(&r->rollback, r->history.key);
   const gboolean is_undo = snapshot != NULL && json_is_true(json_object_get(snapshot, "undo"));
   return old.error != ENOENT || is_undo || is_listed_removal(r)
              ? CLI_OK

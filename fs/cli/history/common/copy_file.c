@@ -27,17 +27,17 @@ static int unless_not_permitted(int error) {
 
 /* ---- Copying attributes ---- */
 
-static int copy_xattr(const QfsVersion *from, const char *to, const char *name) {
+static int copy_xattr(const CliFile *from, const char *to, const char *name) {
   char value[XATTR_BYTES];
-  const gssize size = qfs_version_getxattr(from, name, value, sizeof value);
+  const gssize size = cli_file_getxattr(from, name, value, sizeof value);
   return size < 0 ? errno
                   : unless_not_permitted(error_of(setxattr(to, name, value, (gsize)size, 0)));
 }
 
 /* Copies all extended attributes except the access ACL, and reports whether the source has one. */
-static int copy_xattrs(const QfsVersion *from, const char *to, gboolean *out_has_acl) {
+static int copy_xattrs(const CliFile *from, const char *to, gboolean *out_has_acl) {
   char names[XATTR_BYTES];
-  const gssize len = qfs_version_listxattr(from, names, sizeof names);
+  const gssize len = cli_file_listxattr(from, names, sizeof names);
   int error = error_of(len);
   for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1)
     if (strcmp(name, QFS_XATTR_ACCESS_ACL) == 0)
@@ -68,10 +68,10 @@ static int give_owner(int to, const struct stat *st, mode_t *out_mode) {
   return QFS_EOWNER;
 }
 
-int qfs_copy_times(const QfsVersion *from, int to) {
+int qfs_copy_times(const CliFile *from, int to) {
   const struct timespec times[] = {from->st.st_atim, from->st.st_mtim};
   g_autofree char *path = qfs_descriptor_path(to);
-  return qfs_version_has_times(from) ? error_of(utimensat(AT_FDCWD, path, times, 0)) : 0;
+  return cli_file_has_times(from) ? error_of(utimensat(AT_FDCWD, path, times, 0)) : 0;
 }
 
 /* An inherited ACL could grant more than the original did. */
@@ -82,7 +82,7 @@ static int remove_acl(const char *path, const char *name) {
 }
 
 /* `has_mode` is set if `to` already has the right owner and mode, and no ACL. */
-static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
+static int copy_attributes(const CliFile *from, int to, gboolean has_mode) {
   g_autofree char *path = qfs_descriptor_path(to);
   mode_t mode = from->st.st_mode & 07777;
   int owner_error = has_mode ? 0 : remove_acl(path, QFS_XATTR_ACCESS_ACL);
@@ -107,17 +107,17 @@ static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
   return error != 0 ? error : owner_error;
 }
 
-int qfs_copy_attributes(const QfsVersion *from, int to) {
+int qfs_copy_attributes(const CliFile *from, int to) {
   return copy_attributes(from, to, FALSE);
 }
 
 /* ---- Copying file data ---- */
 
 /* `fd` is the open `from`. */
-static int copy_range(const QfsVersion *from, int fd, off_t at, off_t end, int to, off_t offset) {
+static int copy_range(const CliFile *from, int fd, off_t at, off_t end, int to, off_t offset) {
   g_autofree char *bytes = g_malloc((gsize)MIN(end - at, PIECE_BYTES));
   while (at < end) {
-    const gssize len = qfs_version_pread(from, fd, bytes, (gsize)MIN(end - at, PIECE_BYTES), at);
+    const gssize len = cli_file_pread(from, fd, bytes, (gsize)MIN(end - at, PIECE_BYTES), at);
     if (len <= 0)
       return len < 0 ? errno : EIO;
     const gssize written = to >= 0 ? pwrite(to, bytes, (gsize)len, offset + at) : len;
@@ -128,18 +128,18 @@ static int copy_range(const QfsVersion *from, int fd, off_t at, off_t end, int t
   return 0;
 }
 
-int qfs_copy_data(const QfsVersion *from, int to, off_t offset) {
+int qfs_copy_data(const CliFile *from, int to, off_t offset) {
   const struct stat *st = &from->st;
-  g_auto(CliFd) fd = qfs_version_open(from);
+  g_auto(CliFd) fd = cli_file_open(from);
   if (fd < 0)
     return errno;
   if (st->st_blocks * 512 >= st->st_size)
     return copy_range(from, fd, 0, st->st_size, to, offset);
   for (off_t at = 0; at < st->st_size;) {
-    const off_t data = qfs_version_lseek(from, fd, at, SEEK_DATA);
+    const off_t data = cli_file_lseek(from, fd, at, SEEK_DATA);
     if (data < 0 && errno == ENXIO)
       break;
-    at = data >= 0 ? qfs_version_lseek(from, fd, data, SEEK_HOLE) : data;
+    at = data >= 0 ? cli_file_lseek(from, fd, data, SEEK_HOLE) : data;
     const int error = at < 0 ? errno : copy_range(from, fd, data, at, to, offset);
     if (error != 0)
       return error;
@@ -158,8 +158,8 @@ static int fill(const QfsFileCopy *spec, int to) {
 }
 
 /* The mode of such a file must not apply before the ACL that restricts it. */
-static gboolean may_have_acl(const QfsVersion *version) {
-  return qfs_version_getxattr(version, QFS_XATTR_ACCESS_ACL, NULL, 0) >= 0 || errno != ENODATA;
+static gboolean may_have_acl(const CliFile *version) {
+  return cli_file_getxattr(version, QFS_XATTR_ACCESS_ACL, NULL, 0) >= 0 || errno != ENODATA;
 }
 
 static int make_value(const QfsFileCopy *spec, struct stat *out_made) {
@@ -185,7 +185,7 @@ static int make_value(const QfsFileCopy *spec, struct stat *out_made) {
 
 static int make_symlink(const QfsFileCopy *spec) {
   char target[PATH_MAX + 1] = "";
-  return qfs_version_readlink(spec->from, target, sizeof target - 1) < 0
+  return cli_file_readlink(spec->from, target, sizeof target - 1) < 0
              ? errno
              : error_of(symlinkat(target, spec->to, spec->name));
 }
@@ -197,7 +197,7 @@ static int make_other(const QfsFileCopy *spec, struct stat *out_made) {
                   : error_of(mknodat(spec->to, spec->name, st->st_mode & S_IFMT, st->st_rdev));
   if (error != 0)
     return error;
-  g_auto(QfsVersion) made = qfs_version_in(spec->to, spec->name);
+  g_auto(CliFile) made = cli_file_in(spec->to, spec->name);
   if (made.error != 0)
     return made.error;
   /* These calls return no descriptor, so another user may have swapped in another file. */

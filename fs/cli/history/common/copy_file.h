@@ -16,7 +16,7 @@ static inline gboolean qfs_is_copied(int error) {
 }
 
 typedef struct {
-  const QfsVersion *from;
+  const CliFile *from;
   int to; /* A descriptor of the destination directory. */
   const char *name;
   /* Set if new files in the destination directory get this process's user and group and inherit
@@ -32,12 +32,12 @@ int qfs_copy_file(const QfsFileCopy *spec, struct stat *out_made);
 /* Gives the file `to`, which may be an O_PATH descriptor, the owner, extended attributes, mode and
  * times of `from`. Only its owner may have access to it beforehand; nobody then gains more than `from`
  * grants at any point. May return QFS_EOWNER. */
-int qfs_copy_attributes(const QfsVersion *from, int to);
+int qfs_copy_attributes(const CliFile *from, int to);
 /* Copies the data of a regular file, with its holes, to `offset` of the file `to`, which must end before that.
  * If `to` is -1, the data is only read. */
-int qfs_copy_data(const QfsVersion *from, int to, off_t offset);
+int qfs_copy_data(const CliFile *from, int to, off_t offset);
 /* Copies only the times. */
-int qfs_copy_times(const QfsVersion *from, int to);
+int qfs_copy_times(const CliFile *from, int to);
 
 #define QFS_DRAFT_PREFIX ".undelete-"
 

@@ -240,9 +240,9 @@ static gboolean content_differs(const Diff *diff, const Name *before, const Name
    * is not read, however, because the cost would not follow the size of the change. */
   if (a->digest != b->digest && a->number == b->number && a->attr.size > QFS_COPY_PIECE)
     return TRUE;
-  g_auto(QfsVersion) x = qfs_version_find(diff->from.state.root, before->path),
-                     y = qfs_version_find(diff->to.state.root, after->path);
-  return x.error != 0 || y.error != 0 || qfs_version_compare(&x, &y) == QFS_CONTENT_DIFFERS;
+  g_auto(CliFile) x = cli_file_find(diff->from.state.root, before->path),
+                  y = cli_file_find(diff->to.state.root, after->path);
+  return x.error != 0 || y.error != 0 || cli_file_compare(&x, &y) == QFS_CONTENT_DIFFERS;
 }
 
 static gboolean attributes_differ(const QfsRecord *a, const QfsRecord *b) {

@@ -60,12 +60,12 @@ int cli_state_check(const CliHistory *history, const CliState *state, int top) {
   return again >= 0 ? 0 : errno;
 }
 
-QfsVersion cli_state_find(const CliHistory *history, const CliState *state) {
+CliFile cli_state_find(const CliHistory *history, const CliState *state) {
   g_auto(CliFd) top = cli_state_open(history, state);
   if (top < 0 && errno == ENOENT)
     errno = ESTALE;
-  return qfs_version_find(top, state->kind == CLI_STATE_TRASH ? cli_name_of(history->key)
-                                                              : history->key);
+  return cli_file_find(top,
+                       state->kind == CLI_STATE_TRASH ? cli_name_of(history->key) : history->key);
 }
 
 static QfsRecord *fetch_record(CopyChannel *channel, guint64 snapshot, char *key) {
@@ -90,7 +90,7 @@ static QfsRecord *look_up_path(CopyChannel *channel, guint64 snapshot, const cha
 }
 
 QfsRecord *cli_state_record(const CliHistory *history, const CliState *state,
-                            const QfsVersion *version) {
+                            const CliFile *version) {
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
   if (channel == NULL || (state->kind == CLI_STATE_TRASH && state->dir == 0))

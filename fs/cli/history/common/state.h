@@ -45,11 +45,11 @@ int cli_state_open(const CliHistory *history, const CliState *state);
  * ignored for a revision. */
 int cli_state_check(const CliHistory *history, const CliState *state, int top);
 /* Looks the path up. The error is ESTALE if the state is gone. */
-QfsVersion cli_state_find(const CliHistory *history, const CliState *state);
+CliFile cli_state_find(const CliHistory *history, const CliState *state);
 /* Returns a new reference to the record of the `version` that cli_state_find has found, or NULL if that has
  * gone meanwhile. Unlike the file in the mount, the record names its author. */
 QfsRecord *cli_state_record(const CliHistory *history, const CliState *state,
-                            const QfsVersion *version);
+                            const CliFile *version);
 
 /* A WHEN from the command line. */
 typedef struct {

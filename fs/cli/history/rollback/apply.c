@@ -45,7 +45,7 @@ static char *directory_of(const char *key) {
 
 /* Returns 0 if `live` is the expected file. The owner is compared because other file systems reuse inode
  * numbers; the rollback itself may have taken a directory over. */
-static int check_identity(const QfsVersion *live, guint64 ino, uid_t uid) {
+static int check_identity(const CliFile *live, guint64 ino, uid_t uid) {
   if (live->error != 0 && live->error != ENOENT && live->error != ENOTDIR && live->error != ELOOP)
     return live->error;
   return live->error == 0 && live->st.st_ino == ino &&
@@ -54,7 +54,7 @@ static int check_identity(const QfsVersion *live, guint64 ino, uid_t uid) {
              : EAGAIN;
 }
 
-static int check_directory(const QfsRollback *rollback, const char *key, const QfsVersion *live) {
+static int check_directory(const QfsRollback *rollback, const char *key, const CliFile *live) {
   const QfsKnownDirectory *known = g_hash_table_lookup(rollback->directories, key);
   return known != NULL ? check_identity(live, known->ino, known->uid) : EAGAIN;
 }
@@ -63,24 +63,23 @@ static int check_directory(const QfsRollback *rollback, const char *key, const Q
 static Slot open_slot(const QfsRollback *rollback, const char *key) {
   g_autofree char *path = directory_of(key);
   const QfsKnownDirectory *known = g_hash_table_lookup(rollback->directories, path);
-  const QfsVersion dir = qfs_version_of(cli_open_below(
+  const CliFile dir = cli_file_of(cli_open_below(
       rollback->live, known != NULL && known->draft != NULL ? known->draft : path, O_PATH));
   return (Slot){dir.fd, known, cli_name_of(key), check_directory(rollback, path, &dir)};
 }
 
-static QfsVersion find_in(const Slot *slot) {
+static CliFile find_in(const Slot *slot) {
   errno = slot->error;
-  return qfs_version_in(slot->error == 0 ? slot->dir : -1, slot->name);
+  return cli_file_in(slot->error == 0 ? slot->dir : -1, slot->name);
 }
 
 /* Checks that the database of a sidecar is still as the source has it. A checkpoint may have changed it. */
 static int check_database(const QfsRollback *rollback, const QfsStep *step, const Slot *slot) {
   if (step->database == NULL)
     return 0;
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->database),
-                     live = qfs_version_in(slot->dir, cli_name_of(step->database));
-  return old.error == 0 && live.error == 0 &&
-                 qfs_version_compare(&old, &live) != QFS_CONTENT_DIFFERS
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->database),
+                  live = cli_file_in(slot->dir, cli_name_of(step->database));
+  return old.error == 0 && live.error == 0 && cli_file_compare(&old, &live) != QFS_CONTENT_DIFFERS
              ? 0
              : EAGAIN;
 }
@@ -93,43 +92,43 @@ static void finish(QfsStep *step, int error) {
 
 /* ---- Attributes ---- */
 
-static int set_mode(const QfsVersion *live, mode_t mode) {
+static int set_mode(const CliFile *live, mode_t mode) {
   g_autofree char *path = qfs_descriptor_path(live->fd);
   return error_of(chmod(path, mode & 07777));
 }
 
-static int set_mtime(const QfsVersion *old, const QfsVersion *live) {
-  QfsVersion times = *old;
+static int set_mtime(const CliFile *old, const CliFile *live) {
+  CliFile times = *old;
   times.st.st_atim.tv_nsec = UTIME_OMIT;
   return qfs_same_time(old->st.st_mtim, live->st.st_mtim) ? 0 : qfs_copy_times(&times, live->fd);
 }
 
 /* Leaves access only to the owner, who must be able to set attributes. Any bit for other users could
  * reach somebody whom the group or the ACL excludes, while those change. */
-static int close_to_others(const QfsVersion *live) {
+static int close_to_others(const CliFile *live) {
   return set_mode(live, (live->st.st_mode & ~(mode_t)(S_IRWXG | S_IRWXO)) | S_IRUSR | S_IWUSR);
 }
 
 /* Leaves a directory only to the caller. */
-static int take_over(const QfsVersion *live) {
+static int take_over(const CliFile *live) {
   return fchownat(live->fd, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH) != 0 ? errno
                                                                           : set_mode(live, S_IRWXU);
 }
 
-static int remove_new_xattrs(const QfsVersion *old, const QfsVersion *live) {
+static int remove_new_xattrs(const CliFile *old, const CliFile *live) {
   g_autofree char *names = g_malloc(XATTR_LIST_MAX), *to = qfs_descriptor_path(live->fd);
-  const gssize len = qfs_version_listxattr(live, names, XATTR_LIST_MAX);
+  const gssize len = cli_file_listxattr(live, names, XATTR_LIST_MAX);
   for (gssize at = 0; at < len; at += (gssize)strlen(names + at) + 1)
-    if (qfs_version_getxattr(old, names + at, NULL, 0) < 0 &&
+    if (cli_file_getxattr(old, names + at, NULL, 0) < 0 &&
         (errno != ENODATA || removexattr(to, names + at) != 0))
       return errno;
   return error_of(len);
 }
 
 /* Gives a file that others may be using the attributes of `old`. */
-static int restore_attributes(const QfsVersion *old, const QfsVersion *live) {
+static int restore_attributes(const CliFile *old, const CliFile *live) {
   int error = 0;
-  if (qfs_version_has_same_owner_and_xattrs(old, live)) {
+  if (cli_file_has_same_owner_and_xattrs(old, live)) {
     if (old->st.st_mode != live->st.st_mode)
       error = set_mode(live, old->st.st_mode);
     return error != 0 ? error : set_mtime(old, live);
@@ -142,16 +141,16 @@ static int restore_attributes(const QfsVersion *old, const QfsVersion *live) {
 /* ---- Directories ---- */
 
 /* Returns TRUE if every user may read and search the directory. */
-static gboolean is_public(const QfsVersion *directory) {
+static gboolean is_public(const CliFile *directory) {
   return (directory->st.st_mode & 0555) == 0555 &&
-         qfs_version_getxattr(directory, QFS_XATTR_ACCESS_ACL, NULL, 0) < 0 &&
+         cli_file_getxattr(directory, QFS_XATTR_ACCESS_ACL, NULL, 0) < 0 &&
          (errno == ENODATA || errno == EOPNOTSUPP);
 }
 
 /* Takes from a directory what its old version did not grant, because files return before it gets its
  * attributes. It keeps as much as its mode can express, since a failure may leave it in this state. If the
  * two versions have different owners, it belongs to the caller meanwhile. */
-static int narrow_directory(QfsStep *step, const QfsVersion *old, const QfsVersion *live) {
+static int narrow_directory(QfsStep *step, const CliFile *old, const CliFile *live) {
   if (qfs_directory_admits_no_more(live, old))
     return 0;
   step->has_narrowed = TRUE;
@@ -176,8 +175,8 @@ static int narrow_directory(QfsStep *step, const QfsVersion *old, const QfsVersi
   return take_over(live);
 }
 
-static int enter(const QfsRollback *rollback, QfsStep *step, const QfsVersion *live) {
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
+static int enter(const QfsRollback *rollback, QfsStep *step, const CliFile *live) {
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->key);
   if (old.error != 0 && old.error != ENOENT)
     return old.error;
   const gboolean stays = step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode);
@@ -190,24 +189,24 @@ static int enter(const QfsRollback *rollback, QfsStep *step, const QfsVersion *l
              : 0;
 }
 
-static GPtrArray *list_names(const QfsVersion *directory) {
-  g_auto(CliFd) fd = qfs_version_open(directory);
+static GPtrArray *list_names(const CliFile *directory) {
+  g_auto(CliFd) fd = cli_file_open(directory);
   return fd >= 0 ? cli_list_names(fd) : NULL;
 }
 
-static gboolean is_empty(const QfsVersion *directory) {
+static gboolean is_empty(const CliFile *directory) {
   g_autoptr(GPtrArray) names = list_names(directory);
   return names != NULL && names->len == 0;
 }
 
-static gboolean is_private(const QfsVersion *directory) {
+static gboolean is_private(const CliFile *directory) {
   return directory->st.st_uid == geteuid() && (directory->st.st_mode & (S_IRWXG | S_IRWXO)) == 0;
 }
 
 /* mkdir returns no descriptor, so another user may have swapped in another directory. One that is empty
  * and private is as good as the new one. Taking it over fails only where the file system keeps no owners
  * or modes. */
-static gboolean is_new_directory(const QfsVersion *made) {
+static gboolean is_new_directory(const CliFile *made) {
   if (!S_ISDIR(made->st.st_mode) || !is_empty(made))
     return FALSE;
   if (is_private(made))
@@ -225,7 +224,7 @@ static int add_directory(QfsRollback *rollback, const QfsStep *step, const Slot 
       rollback->only_adds && above->draft == NULL ? qfs_draft_name() : g_strdup(slot->name);
   if (mkdirat(slot->dir, name, S_IRWXU) != 0)
     return errno;
-  g_auto(QfsVersion) made = qfs_version_in(slot->dir, name);
+  g_auto(CliFile) made = cli_file_in(slot->dir, name);
   if (made.error != 0 || !(above->is_private || is_new_directory(&made)))
     return made.error != 0 && made.error != ENOENT ? made.error : EAGAIN;
   QfsKnownDirectory *known = qfs_rollback_know(rollback, step->key, &made);
@@ -242,7 +241,7 @@ static int add_directory(QfsRollback *rollback, const QfsStep *step, const Slot 
 static int leave_draft(const QfsRollback *rollback, QfsStep *step, const Slot *slot,
                        QfsKnownDirectory *known) {
   const Slot own = {slot->dir, slot->known, cli_name_of(known->draft), slot->error};
-  g_auto(QfsVersion) live = find_in(&own), old = qfs_rollback_find_old(rollback, step->key);
+  g_auto(CliFile) live = find_in(&own), old = qfs_rollback_find_old(rollback, step->key);
   int failure = check_directory(rollback, step->key, &live);
   const int error = failure != 0     ? failure
                     : old.error != 0 ? old.error
@@ -269,9 +268,9 @@ static int leave_draft(const QfsRollback *rollback, QfsStep *step, const Slot *s
 
 /* Returns TRUE if the file `key` is as the source has it, as far as its type, size and mtime show. Appends
  * the paths of a directory's entries to `pending`. */
-static gboolean is_from_source(const QfsRollback *rollback, const char *key, const QfsVersion *live,
+static gboolean is_from_source(const QfsRollback *rollback, const char *key, const CliFile *live,
                                GPtrArray *pending) {
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, key);
   if (old.error != 0 || live->error != 0 || ((old.st.st_mode ^ live->st.st_mode) & S_IFMT) != 0)
     return FALSE;
   if (!S_ISDIR(live->st.st_mode))
@@ -291,8 +290,7 @@ static void note_held(QfsStep *step, const char *key) {
 
 /* Returns TRUE if a file that the source lacks remains anywhere below the directory of `step`, or has
  * appeared there since the plan was made. Sets step->held. */
-static gboolean holds_other_files(const QfsRollback *rollback, QfsStep *step,
-                                  const QfsVersion *live) {
+static gboolean holds_other_files(const QfsRollback *rollback, QfsStep *step, const CliFile *live) {
   step->held = g_ptr_array_new_with_free_func(g_free);
   for (guint i = step->next_entry; i < step->index; i++) {
     const QfsStep *inside = rollback->steps->pdata[i];
@@ -306,7 +304,7 @@ static gboolean holds_other_files(const QfsRollback *rollback, QfsStep *step,
     note_held(step, step->key);
   while (step->held->len < QFS_HELD_MAX && pending->len > 0) {
     g_autofree char *key = g_ptr_array_steal_index(pending, pending->len - 1);
-    g_auto(QfsVersion) file = qfs_version_find(rollback->live, key);
+    g_auto(CliFile) file = cli_file_find(rollback->live, key);
     if (!is_from_source(rollback, key, &file, pending))
       note_held(step, key);
   }
@@ -317,8 +315,8 @@ static const QfsStep *first_step_of(const QfsRollback *rollback, const QfsStep *
   return rollback->steps->pdata[last->next_entry];
 }
 
-static int leave(const QfsRollback *rollback, QfsStep *step, const QfsVersion *old,
-                 const QfsVersion *live) {
+static int leave(const QfsRollback *rollback, QfsStep *step, const CliFile *old,
+                 const CliFile *live) {
   if (step->reuses) { /* The directory may belong to another user. */
     set_mtime(old, live);
     return 0;
@@ -335,7 +333,7 @@ static void give_back(const QfsRollback *rollback, QfsStep *last) {
   const QfsStep *first = first_step_of(rollback, last);
   const char *const keys[] = {first->key, first->live_key};
   for (gsize i = 0; i < G_N_ELEMENTS(keys) && first->borrowed.ino != 0; i++) {
-    g_auto(QfsVersion) live = qfs_version_find(rollback->live, keys[i]);
+    g_auto(CliFile) live = cli_file_find(rollback->live, keys[i]);
     if (check_identity(&live, first->borrowed.ino, geteuid()) == 0 && is_public(&live) &&
         fchownat(live.fd, "", first->borrowed.uid, (gid_t)-1, AT_EMPTY_PATH) != 0 &&
         last->error == ECANCELED)
@@ -345,22 +343,21 @@ static void give_back(const QfsRollback *rollback, QfsStep *last) {
 
 /* ---- Reusing a file ---- */
 
-gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live) {
+gboolean qfs_rollback_may_reuse(const CliFile *old, const CliFile *live) {
   const struct stat *then = &old->st, *now = &live->st;
   if (old->error != 0 || live->error != 0 || !S_ISREG(then->st_mode) || !S_ISREG(now->st_mode) ||
       then->st_nlink > 1 || now->st_nlink > 1 || !qfs_is_same_user(then->st_uid, now->st_uid))
     return FALSE;
   const mode_t set_id = then->st_mode & (S_ISUID | S_ISGID);
-  g_autofree char *capability = qfs_version_xattr(old, QFS_XATTR_CAPABILITY),
-                  *present =
-                      capability != NULL ? qfs_version_xattr(live, QFS_XATTR_CAPABILITY) : NULL;
+  g_autofree char *capability = cli_file_xattr(old, QFS_XATTR_CAPABILITY),
+                  *present = capability != NULL ? cli_file_xattr(live, QFS_XATTR_CAPABILITY) : NULL;
   return (set_id & ~now->st_mode) == 0 &&
          ((set_id & S_ISGID) == 0 || then->st_gid == now->st_gid) &&
          g_strcmp0(capability, present) == 0;
 }
 
 /* Returns 0 if `live` is the `planned` file, and can still take the place of `old`. */
-static int check_reusable(const QfsStep *step, const QfsVersion *old, const QfsVersion *live,
+static int check_reusable(const QfsStep *step, const CliFile *old, const CliFile *live,
                           const QfsStepFile *planned) {
   const int error = check_identity(live, planned->ino, planned->uid);
   if (error != 0)
@@ -368,7 +365,7 @@ static int check_reusable(const QfsStep *step, const QfsVersion *old, const QfsV
   if (step->moves_as_is ? live->st.st_nlink > planned->links : !qfs_rollback_may_reuse(old, live))
     return EAGAIN;
   return qfs_same_time(live->st.st_ctim, planned->ctime) ||
-                 qfs_version_compare(old, live) <=
+                 cli_file_compare(old, live) <=
                      (step->moves_as_is ? QFS_NOTHING_DIFFERS : QFS_ATTRIBUTES_DIFFER)
              ? 0
              : EAGAIN;
@@ -389,17 +386,17 @@ static int move_planned(const Slot *from, const Slot *to, guint flags, guint64 i
   return EAGAIN;
 }
 
-static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
-                      const Slot *slot, const QfsVersion *live) {
+static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const CliFile *old,
+                      const Slot *slot, const CliFile *live) {
   g_auto(Slot) from = open_slot(rollback, step->from != NULL ? step->from : step->key);
-  g_auto(QfsVersion) file = find_in(&from);
+  g_auto(CliFile) file = find_in(&from);
   const QfsStepFile *planned =
       step->rename_source != NULL ? &step->rename_source->live : &step->live;
   int error = check_reusable(step, old, &file, planned);
   if (error != 0 || step->from == NULL)
     return error != 0 || step->moves_as_is ? error : restore_attributes(old, &file);
   /* The present permissions must not apply at the old path, nor the old ones at the present path. */
-  const gboolean closes = !step->moves_as_is && !qfs_version_has_same_access(old, &file);
+  const gboolean closes = !step->moves_as_is && !cli_file_has_same_access(old, &file);
   const gboolean swaps = step->rename_source->rename_source == step && step->rename_out == NULL;
   if (swaps && from.known != slot->known && !step->rename_source->moves_as_is &&
       (error = close_to_others(live)) != 0)
@@ -421,7 +418,7 @@ static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const Qf
 /* Parks a file, or renames a directory. */
 static int move_step(const QfsRollback *rollback, const QfsStep *step, const Slot *to) {
   g_auto(Slot) from = open_slot(rollback, step->from);
-  g_auto(QfsVersion) file = find_in(&from);
+  g_auto(CliFile) file = find_in(&from);
   int error = check_identity(&file, step->live.ino, step->live.uid);
   /* It may still hold newer data, and its present directory may be all that protects that. A file with
    * other names must keep its mode. */
@@ -440,7 +437,7 @@ static int move_step(const QfsRollback *rollback, const QfsStep *step, const Slo
 static int link_to(const QfsRollback *rollback, const char *key, const QfsStepFile *expected,
                    int dir, const char *name) {
   g_auto(Slot) slot = open_slot(rollback, key);
-  g_auto(QfsVersion) file = find_in(&slot);
+  g_auto(CliFile) file = find_in(&slot);
   g_autofree char *path = qfs_descriptor_path(file.fd);
   const int error = check_identity(&file, expected->ino, expected->uid);
   return error != 0 ? error : error_of(linkat(AT_FDCWD, path, dir, name, AT_SYMLINK_FOLLOW));
@@ -454,7 +451,7 @@ static int make(const QfsRollback *rollback, QfsStep *step, const Slot *slot, co
       step->old.is_linked ? g_hash_table_lookup(rollback->copies, &step->old.ino) : NULL;
   if (first != NULL)
     return link_to(rollback, first->key, &first->made, slot->dir, name);
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->key);
   const QfsFileCopy copy = {.from = &old,
                             .to = slot->dir,
                             .name = name,
@@ -491,7 +488,7 @@ static int publish_with_sidecars(QfsStep *const *sidecars, guint count, char *co
   if (error == 0)
     error = qfs_draft_publish(slot->dir, draft, slot->name);
   for (guint i = 0; i < count && error != 0; i++) {
-    g_auto(QfsVersion) file = qfs_version_in(slot->dir, cli_name_of(sidecars[i]->key));
+    g_auto(CliFile) file = cli_file_in(slot->dir, cli_name_of(sidecars[i]->key));
     if ((published >> i & 1) != 0 &&
         check_identity(&file, sidecars[i]->made.ino, sidecars[i]->made.uid) == 0)
       unlinkat(slot->dir, cli_name_of(sidecars[i]->key), 0);
@@ -544,20 +541,20 @@ static int copy_file(const QfsRollback *rollback, QfsStep *step, const Slot *slo
 /* ---- Applying a step ---- */
 
 /* Checks that the file at the step's path may be discarded. */
-static int check_discarding(const QfsRollback *rollback, const QfsStep *step,
-                            const QfsVersion *live, int backup) {
+static int check_discarding(const QfsRollback *rollback, const QfsStep *step, const CliFile *live,
+                            int backup) {
   if (check_identity(live, step->live.ino, step->live.uid) != 0)
     return EAGAIN;
   if (step->deadline_ms == 0 && !qfs_same_time(live->st.st_ctim, step->live.ctime) &&
-      qfs_version_deadline(live) != 0)
+      cli_file_deadline(live) != 0)
     return ETIME;
   /* The revision that undoes the rollback is later than the plan, so it has a file that is unchanged since. */
   if (rollback->saved_live != NULL && qfs_same_time(live->st.st_ctim, step->live.ctime))
     return 0;
-  g_auto(QfsVersion) saved = rollback->saved_live != NULL
-                                 ? qfs_rollback_find_saved(rollback->saved_live, step->live_key)
-                                 : qfs_version_find(backup, step->live_key);
-  return saved.error == 0 && qfs_version_compare(&saved, live) != QFS_CONTENT_DIFFERS ? 0 : EAGAIN;
+  g_auto(CliFile) saved = rollback->saved_live != NULL
+                              ? qfs_rollback_find_saved(rollback->saved_live, step->live_key)
+                              : cli_file_find(backup, step->live_key);
+  return saved.error == 0 && cli_file_compare(&saved, live) != QFS_CONTENT_DIFFERS ? 0 : EAGAIN;
 }
 
 static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
@@ -576,7 +573,7 @@ static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
     return copy_file(rollback, step, &slot, FALSE);
   if (check_database(rollback, step, &slot) != 0)
     return EAGAIN;
-  g_auto(QfsVersion) live = find_in(&slot);
+  g_auto(CliFile) live = find_in(&slot);
   const gboolean removes = step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_DROP;
   if (removes && live.error == ENOENT)
     return 0;
@@ -593,7 +590,7 @@ static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
     return enter(rollback, step, &live);
   if (!step->is_directory && !step->reuses)
     return copy_file(rollback, step, &slot, discards);
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->key);
   return old.error != 0       ? old.error
          : step->is_directory ? leave(rollback, step, &old, &live)
                               : reuse_file(rollback, step, &old, &slot, &live);
@@ -653,7 +650,7 @@ static void replace_database(const QfsRollback *rollback, QfsStep *leader, int b
   }
   for (guint i = 0; ok && i < count; i++) {
     const char *name = cli_name_of(files[i].step->key);
-    g_auto(QfsVersion) live = qfs_version_in(slot.dir, name);
+    g_auto(CliFile) live = cli_file_in(slot.dir, name);
     if (live.error == ENOENT)
       continue;
     const int error =

@@ -40,7 +40,7 @@ typedef struct {
 /* One path in the two trees. */
 typedef struct {
   const char *key, *live_key;
-  QfsVersion old, live;
+  CliFile old, live;
   char **rest; /* The names from here to the path that is rolled back; NULL-terminated. */
   QfsStep *parent, *entry, *blocker;
   gsize contested;
@@ -51,9 +51,9 @@ typedef struct {
   GTree *siblings; /* The names in the parent in either tree, or NULL if they were not listed. */
 } Place;
 
-static const QfsVersion absent = {.fd = -1, .error = ENOENT};
+static const CliFile absent = {.fd = -1, .error = ENOENT};
 
-static gboolean is_directory(const QfsVersion *version) {
+static gboolean is_directory(const CliFile *version) {
   return version->error == 0 && S_ISDIR(version->st.st_mode);
 }
 
@@ -67,14 +67,14 @@ static void step_free(gpointer data) {
   g_free(step);
 }
 
-static QfsStepFile remember(const QfsVersion *version) {
+static QfsStepFile remember(const CliFile *version) {
   const struct stat *st = &version->st;
   if (version->error != 0)
     return (QfsStepFile){0};
   return (QfsStepFile){
       .ino = st->st_ino,
       .uid = st->st_uid,
-      .file = qfs_version_identity(version).file,
+      .file = cli_file_identity(version).file,
       .bytes = S_ISREG(st->st_mode) ? (guint64)MIN(st->st_size, st->st_blocks * 512) : 0,
       .ctime = st->st_ctim,
       .type = st->st_mode & S_IFMT,
@@ -97,8 +97,7 @@ static void known_directory_free(gpointer data) {
   g_free(data);
 }
 
-QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key,
-                                     const QfsVersion *live) {
+QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key, const CliFile *live) {
   g_autofree char *path = qfs_descriptor_path(live->fd);
   QfsKnownDirectory *known = g_new(QfsKnownDirectory, 1);
   *known = (QfsKnownDirectory){.ino = live->st.st_ino,
@@ -126,12 +125,12 @@ static const QfsRestoreNode *node_at(const QfsRollback *rollback, const char *ke
   return g_hash_table_lookup(rollback->entries, key);
 }
 
-static QfsVersion find_node(const QfsRollback *rollback, const QfsRestoreNode *node) {
+static CliFile find_node(const QfsRollback *rollback, const QfsRestoreNode *node) {
   g_autofree char *path = node->source != NULL
                               ? g_build_filename(node->source, node->origin->name, NULL)
                               : qfs_deleted_path(node->origin, "");
-  QfsVersion old = qfs_version_of(cli_open_below(
-      node->source != NULL ? rollback->trash : rollback->old, path, O_PATH | O_NOFOLLOW));
+  CliFile old = cli_file_of(cli_open_below(node->source != NULL ? rollback->trash : rollback->old,
+                                           path, O_PATH | O_NOFOLLOW));
   if (old.error == ENOENT) /* It existed when it was selected. */
     old.error = node->source != NULL ? ESTALE : EAGAIN;
   else if (old.error == 0 && node->ino != 0 && node->ino != old.st.st_ino)
@@ -139,14 +138,14 @@ static QfsVersion find_node(const QfsRollback *rollback, const QfsRestoreNode *n
   return old;
 }
 
-QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
+CliFile qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
   if (rollback->saved_old != NULL)
     return qfs_rollback_find_saved(rollback->saved_old, key);
   if (rollback->nodes != NULL && *key != '\0') {
     const QfsRestoreNode *node = node_at(rollback, key);
     return node != NULL ? find_node(rollback, node) : absent;
   }
-  QfsVersion old = qfs_version_of(cli_open_below(rollback->old, key, O_PATH | O_NOFOLLOW));
+  CliFile old = cli_file_of(cli_open_below(rollback->old, key, O_PATH | O_NOFOLLOW));
   if (old.error == ENOENT || old.error == ENOTDIR || old.error == ELOOP) {
     const int error = cli_history_check(rollback->old);
     old.error = error != 0 ? error : ENOENT;
@@ -156,15 +155,15 @@ QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
 
 /* The names of a hard-linked file have separate entries in the trash, and the file may have changed
  * between their deletions. Returns a number that `step` shares only with the steps of equal versions. */
-static guint64 identify_version(const Planner *planner, QfsStep *step, const QfsVersion *old) {
+static guint64 identify_version(const Planner *planner, QfsStep *step, const CliFile *old) {
   const guint64 *link = &node_at(planner->rollback, step->key)->link;
   GPtrArray *versions = g_hash_table_lookup(planner->links, link);
   if (versions == NULL)
     g_hash_table_insert(planner->links, (gpointer)link, versions = g_ptr_array_new());
   for (guint i = versions->len; i-- > 0;) {
     const QfsStep *first = versions->pdata[i];
-    g_auto(QfsVersion) other = qfs_rollback_find_old(planner->rollback, first->key);
-    if (other.error == 0 && qfs_version_compare(old, &other) == QFS_NOTHING_DIFFERS)
+    g_auto(CliFile) other = qfs_rollback_find_old(planner->rollback, first->key);
+    if (other.error == 0 && cli_file_compare(old, &other) == QFS_NOTHING_DIFFERS)
       return first->old.ino;
   }
   g_ptr_array_add(versions, step);
@@ -176,10 +175,10 @@ static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
 }
 
 /* Adds the entries of a directory to `names`, unless it is absent. */
-static int read_directory(const QfsVersion *version, GTree *names) {
+static int read_directory(const CliFile *version, GTree *names) {
   if (version->error != 0)
     return 0;
-  g_auto(CliFd) fd = qfs_version_open(version);
+  g_auto(CliFd) fd = cli_file_open(version);
   g_autoptr(GPtrArray) entries = fd >= 0 ? cli_list_names(fd) : NULL;
   for (guint i = 0; entries != NULL && i < entries->len; i++)
     g_tree_insert(names, g_strdup(entries->pdata[i]), NULL);
@@ -256,11 +255,11 @@ G_NO_INLINE static int plan_sidecars(const Planner *planner, const Place *place,
         (!is_selected && place->siblings != NULL &&
          g_tree_lookup_node(place->siblings, cli_name_of(key)) == NULL))
       continue;
-    g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key),
-                       live = qfs_version_find(rollback->live, key);
+    g_auto(CliFile) old = qfs_rollback_find_old(rollback, key),
+                    live = cli_file_find(rollback->live, key);
     const gboolean has_old = old.error != ENOENT && !is_directory(&old),
                    has_live = live.error != ENOENT && !is_directory(&live);
-    if ((!has_old && !has_live) || !(is_selected || qfs_version_is_database(&place->old)))
+    if ((!has_old && !has_live) || !(is_selected || cli_file_is_database(&place->old)))
       continue;
     if (!has_live && step != NULL) {
       QfsStep *sidecar = qfs_rollback_add_step(rollback, QFS_STEP_ADD, key, key);
@@ -269,7 +268,7 @@ G_NO_INLINE static int plan_sidecars(const Planner *planner, const Place *place,
       step->sidecars++;
     } else if (kind != QFS_SIDECAR_SHM && /* SQLite rebuilds the index. */
                (old.error != 0 || live.error != 0 ||
-                qfs_version_compare(&old, &live) == QFS_CONTENT_DIFFERS)) {
+                cli_file_compare(&old, &live) == QFS_CONTENT_DIFFERS)) {
       return QFS_EFOREIGN;
     }
   }
@@ -290,9 +289,9 @@ static gboolean withhold(const Planner *planner, const Place *place) {
   g_autofree char *key = strcmp(place->key, planner->top) != 0 ? database_of(place->key) : NULL;
   if (key == NULL)
     return FALSE;
-  g_auto(QfsVersion) old = qfs_rollback_find_old(planner->rollback, key),
-                     live = qfs_version_find(planner->rollback->live, key);
-  if (!qfs_version_is_database(&old) && !qfs_version_is_database(&live))
+  g_auto(CliFile) old = qfs_rollback_find_old(planner->rollback, key),
+                  live = cli_file_find(planner->rollback->live, key);
+  if (!cli_file_is_database(&old) && !cli_file_is_database(&live))
     return FALSE;
   if (live.error != ENOENT)
     add_step(planner, QFS_STEP_KEEP, place)->error = QFS_EWITHHELD;
@@ -301,9 +300,9 @@ static gboolean withhold(const Planner *planner, const Place *place) {
 
 static gboolean is_of_database(const QfsRollback *rollback, const QfsStep *sidecar) {
   g_autofree char *key = database_of(sidecar->key), *live_key = database_of(sidecar->live_key);
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key),
-                     live = qfs_version_find(rollback->live, live_key);
-  return qfs_version_is_database(&old) || qfs_version_is_database(&live);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, key),
+                  live = cli_file_find(rollback->live, live_key);
+  return cli_file_is_database(&old) || cli_file_is_database(&live);
 }
 
 /* Joins the steps that change the data of one database. Its own step sorts before those of its sidecars. */
@@ -365,8 +364,8 @@ static int plan_entries(const Planner *planner, Place *place) {
     qfs_rollback_know(rollback, place->live_key, &place->live);
   if (place->live.error == 0 && strcmp(place->key, place->live_key) != 0)
     qfs_rollback_know(rollback, place->key, &place->live);
-  qfs_version_clear(&place->old);
-  qfs_version_clear(&place->live);
+  cli_file_clear(&place->old);
+  cli_file_clear(&place->live);
   for (GTreeNode *node = g_tree_node_first(names); error == 0 && node != NULL;
        node = g_tree_node_next(node))
     error = plan_name(planner, place, g_tree_node_key(node));
@@ -401,7 +400,7 @@ static int plan_removed_directory(const Planner *planner, Place *place) {
 
 static int plan_existing_directory(const Planner *planner, Place *place) {
   GPtrArray *steps = planner->rollback->steps;
-  const QfsDifference difference = qfs_version_compare(&place->old, &place->live);
+  const QfsDifference difference = cli_file_compare(&place->old, &place->live);
   place->entry = add_step(planner, QFS_STEP_ENTER, place);
   const guint first = place->entry->index;
   if (g_hash_table_contains(planner->renamed, place->key)) {
@@ -415,7 +414,7 @@ static int plan_existing_directory(const Planner *planner, Place *place) {
   place->entry = NULL;
   /* A directory's mtime is stored up to a second late. A snapshot waits for that, but a revision does not. */
   const gboolean has_exact_time =
-      qfs_version_has_times(&place->old) && !planner->rollback->history->is_multihost;
+      cli_file_has_times(&place->old) && !planner->rollback->history->is_multihost;
   if (difference > QFS_MTIME_DIFFERS ||
       (difference == QFS_MTIME_DIFFERS && !has_steps && has_exact_time))
     add_step(planner, QFS_STEP_CHANGE, place)->next_entry = first;
@@ -444,10 +443,10 @@ G_NO_INLINE static int strand(const Planner *planner, const Place *place) {
   g_autofree Place *addition = g_memdup2(place, sizeof *place);
   addition->old = qfs_rollback_find_old(rollback, place->key);
   addition->live = absent;
-  const int error = addition->old.error == 0 && qfs_version_deadline(&addition->old) == 0
+  const int error = addition->old.error == 0 && cli_file_deadline(&addition->old) == 0
                         ? plan_place(planner, addition)
                         : 0;
-  qfs_version_clear(&addition->old);
+  cli_file_clear(&addition->old);
   for (guint i = first; i < rollback->steps->len; i++) {
     const QfsStep *step = rollback->steps->pdata[i];
     if (step->old.file != 0 && !step->is_directory)
@@ -461,9 +460,9 @@ G_NO_INLINE static int strand(const Planner *planner, const Place *place) {
 static gboolean is_stranded(const Planner *planner, const Place *place) {
   if (g_hash_table_size(planner->stranded) == 0 || place->live.error != 0)
     return FALSE;
-  const guint64 file = qfs_version_identity(&place->live).file;
+  const guint64 file = cli_file_identity(&place->live).file;
   return g_hash_table_contains(planner->stranded, &file) &&
-         qfs_version_identity(&place->old).file != file;
+         cli_file_identity(&place->old).file != file;
 }
 
 /* Leaves the path alone, and adds it to `paths`. The step keeps the directory from being reported as
@@ -475,12 +474,12 @@ static int spare(const Planner *planner, const Place *place, GPtrArray *paths) {
 }
 
 G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
-  const QfsVersion *old = &place->old, *live = &place->live;
+  const CliFile *old = &place->old, *live = &place->live;
   const gboolean has_both = old->error == 0 && live->error == 0;
   const gboolean is_linked = old->st.st_nlink > 1 || live->st.st_nlink > 1;
-  const gboolean is_untouched = qfs_version_is_same(old, live);
-  const gint64 old_ms = is_untouched ? 0 : qfs_version_deadline(old),
-               live_ms = is_untouched ? 0 : qfs_version_deadline(live);
+  const gboolean is_untouched = cli_file_is_same(old, live);
+  const gint64 old_ms = is_untouched ? 0 : cli_file_deadline(old),
+               live_ms = is_untouched ? 0 : cli_file_deadline(live);
   if ((old_ms != 0 || live_ms != 0) && strcmp(place->key, planner->top) != 0)
     return spare(planner, place, planner->rollback->skipped);
   if (is_stranded(planner, place))
@@ -492,7 +491,7 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
   if (error != 0)
     return error;
   const QfsDifference difference = is_untouched                    ? QFS_NOTHING_DIFFERS
-                                   : has_both && old_ms == live_ms ? qfs_version_compare(old, live)
+                                   : has_both && old_ms == live_ms ? cli_file_compare(old, live)
                                                                    : QFS_CONTENT_DIFFERS;
   if (difference == QFS_NOTHING_DIFFERS && !is_linked)
     return 0;
@@ -515,8 +514,8 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
 G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   const QfsRollback *rollback = planner->rollback;
   const gboolean is_top = strcmp(place->key, planner->top) == 0;
-  const gint64 old_ms = qfs_version_deadline(&place->old);
-  if (!is_top && (old_ms != 0 || qfs_version_deadline(&place->live) != 0)) {
+  const gint64 old_ms = cli_file_deadline(&place->old);
+  if (!is_top && (old_ms != 0 || cli_file_deadline(&place->live) != 0)) {
     if (old_ms == 0)
       g_ptr_array_add(rollback->blocked, g_strdup(place->key));
     return spare(planner, place, rollback->skipped);
@@ -526,9 +525,9 @@ G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   g_autofree Place *removal = g_memdup2(place, sizeof *place);
   removal->contested = place->contested = strlen(place->key);
   removal->old = place->live = absent;
-  qfs_version_clear(&place->old);
+  cli_file_clear(&place->old);
   const int error = plan_place(planner, removal);
-  qfs_version_clear(&removal->live);
+  cli_file_clear(&removal->live);
   if (error != 0)
     return error;
   if (count_spared(planner) > spared) {
@@ -572,8 +571,8 @@ static int plan_missing_entries(const Planner *planner, Place *place) {
 /* Plans a file other than a directory, if the rollback only adds. */
 G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *place) {
   QfsRollback *rollback = planner->rollback;
-  const QfsVersion *old = &place->old, *live = &place->live;
-  const gint64 deadline_ms = rollback->ignores_deadlines ? 0 : qfs_version_deadline(old);
+  const CliFile *old = &place->old, *live = &place->live;
+  const gint64 deadline_ms = rollback->ignores_deadlines ? 0 : cli_file_deadline(old);
   if (deadline_ms != 0 && strcmp(place->key, planner->top) != 0) {
     g_ptr_array_add(rollback->skipped, g_strdup(place->key));
     return 0;
@@ -594,7 +593,7 @@ G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *pl
     step->error = EEXIST;
   /* An earlier run may have restored this name, but not the others. */
   if (live->error == 0 && step->old.is_linked && !place->is_exposed &&
-      qfs_version_compare(old, live) == QFS_NOTHING_DIFFERS) {
+      cli_file_compare(old, live) == QFS_NOTHING_DIFFERS) {
     step->made = remember(live);
     g_hash_table_insert(rollback->copies, &step->old.ino, step);
   }
@@ -648,7 +647,7 @@ static int plan_place(const Planner *planner, Place *place) {
   return has_old || has_live ? plan_file(planner, place) : 0;
 }
 
-static gboolean is_mount_point(const QfsVersion *live) {
+static gboolean is_mount_point(const CliFile *live) {
   struct statx st;
   return live->error == 0 && statx(live->fd, "", AT_EMPTY_PATH, 0, &st) == 0 &&
          (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
@@ -664,7 +663,7 @@ G_NO_INLINE static int look_up(const Planner *planner, const Place *above, Place
   if (above->old.error == 0)
     place->old = qfs_rollback_find_old(rollback, place->key);
   if (is_renamed || (above->live.error == 0 && !is_vacated))
-    place->live = qfs_version_find(rollback->live, place->live_key);
+    place->live = cli_file_find(rollback->live, place->live_key);
   if (place->old.error != 0 && place->old.error != ENOENT)
     return place->old.error;
   if (*place->key != '\0' && is_mount_point(&place->live))
@@ -685,8 +684,8 @@ static int plan_name(const Planner *planner, const Place *above, const char *nam
   int error = look_up(planner, above, place);
   if (error == 0)
     error = plan_place(planner, place);
-  qfs_version_clear(&place->old);
-  qfs_version_clear(&place->live);
+  cli_file_clear(&place->old);
+  cli_file_clear(&place->live);
   if (error != 0 && planner->rollback->only_adds) {
     add_step(planner, QFS_STEP_KEEP, place)->error = error;
     return 0;

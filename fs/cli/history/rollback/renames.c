@@ -69,8 +69,8 @@ static gboolean moves_as_a_whole(const QfsRollback *rollback, const QfsStep *rem
     g_autofree char *key = g_strconcat(addition->key, step->key + strlen(removal->key), NULL);
     if (step->rename_out == NULL || g_str_equal(step->rename_out->key, key))
       continue;
-    g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key); /* It may be another link. */
-    if (qfs_version_identity(&old).file != step->live.file)
+    g_auto(CliFile) old = qfs_rollback_find_old(rollback, key); /* It may be another link. */
+    if (cli_file_identity(&old).file != step->live.file)
       return FALSE;
   }
   return removal->contested == 0 && addition->contested == 0;
@@ -85,8 +85,8 @@ static gboolean may_move(const QfsRollback *rollback, const QfsStep *rename_sour
                   *target = g_path_get_dirname(destination->key);
   if (strcmp(origin, target) == 0)
     return TRUE;
-  g_auto(QfsVersion) from = qfs_version_find(rollback->live, source),
-                     to = qfs_rollback_find_old(rollback, target);
+  g_auto(CliFile) from = cli_file_find(rollback->live, source),
+                  to = qfs_rollback_find_old(rollback, target);
   const uid_t owner = from.st.st_uid;
   return from.error == 0 && to.error == 0 &&
          (owner == 0 || qfs_is_same_user(owner, geteuid()) ||
@@ -128,14 +128,14 @@ static void names_free(gpointer data) {
 /* Returns TRUE if the file can return to all its missing names from the first of its surplus names. */
 static gboolean may_rename(const QfsRollback *rollback, const Names *names, gboolean *out_as_is) {
   const QfsStep *to = names->missing->pdata[0], *from = names->surplus->pdata[0];
-  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, to->key),
-                     live = qfs_version_find(rollback->live, from->live_key);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, to->key),
+                  live = cli_file_find(rollback->live, from->live_key);
   *out_as_is = !qfs_rollback_may_reuse(&old, &live);
   /* A new link outside the tree would keep the file accessible after it has returned. */
   if (old.error != 0 || live.error != 0 || !qfs_same_time(live.st.st_ctim, from->live.ctime) ||
       names->missing->len > names->surplus->len ||
       live.st.st_nlink + names->missing->len > old.st.st_nlink + names->surplus->len ||
-      qfs_version_compare(&old, &live) > (*out_as_is ? QFS_NOTHING_DIFFERS : QFS_ATTRIBUTES_DIFFER))
+      cli_file_compare(&old, &live) > (*out_as_is ? QFS_NOTHING_DIFFERS : QFS_ATTRIBUTES_DIFFER))
     return FALSE;
   for (guint i = 0; i < names->common->len; i++)
     if (((QfsStep *)names->common->pdata[i])->leader != NULL)

@@ -206,12 +206,11 @@ QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback);
 
 /* Looks up the version that `key` is rolled back to. Its error is ENOENT only if
  * the snapshot still existed after the lookup. */
-QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key);
+CliFile qfs_rollback_find_old(const QfsRollback *rollback, const char *key);
 /* Records that the steps expect the directory `live` at `key`, and returns the record, borrowed. */
-QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key,
-                                     const QfsVersion *live);
+QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key, const CliFile *live);
 /* Returns TRUE if `live` may take the place of `old`, provided that their contents are equal. */
-gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live);
+gboolean qfs_rollback_may_reuse(const CliFile *old, const CliFile *live);
 
 /* Copies all that the steps will read from the revisions `old` and `backup`, which etcd may compact at any
  * time. `backup` must be later than the plan. Changes nothing in the store. Fails with ESTALE if it comes too
@@ -221,7 +220,7 @@ int qfs_rollback_save(QfsRollback *rollback, int backup);
  * ESTALE if some is gone. Every failure sets `failed_key`. */
 int qfs_rollback_check_data(QfsRollback *rollback);
 /* Looks `key` up in `saved_old` or `saved_live`. */
-QfsVersion qfs_rollback_find_saved(GHashTable *files, const char *key);
+CliFile qfs_rollback_find_saved(GHashTable *files, const char *key);
 
 /* Applies the steps, and sets their errors. A step is then QFS_STEP_DONE if its error is 0 or QFS_EOWNER.
  * `backup` is the root directory of a snapshot taken before, or -1 if the rollback only adds or has been

@@ -35,15 +35,15 @@ static void saved_file_free(gpointer data) {
   g_free(file);
 }
 
-static int save_xattrs(const QfsVersion *version, QfsSavedFile *file) {
+static int save_xattrs(const CliFile *version, QfsSavedFile *file) {
   g_autofree char *names = g_malloc(XATTR_LIST_MAX), *value = g_malloc(XATTR_SIZE_MAX);
-  const gssize len = qfs_version_listxattr(version, names, XATTR_LIST_MAX);
+  const gssize len = cli_file_listxattr(version, names, XATTR_LIST_MAX);
   if (len < 0)
     return errno;
   file->xattr_names = g_bytes_new(names, (gsize)len);
   file->xattr_values = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
   for (const char *name = names; name < names + len; name += strlen(name) + 1) {
-    const gssize size = qfs_version_getxattr(version, name, value, XATTR_SIZE_MAX);
+    const gssize size = cli_file_getxattr(version, name, value, XATTR_SIZE_MAX);
     if (size < 0)
       return errno;
     g_ptr_array_add(file->xattr_values, g_bytes_new(value, (gsize)size));
@@ -51,15 +51,15 @@ static int save_xattrs(const QfsVersion *version, QfsSavedFile *file) {
   return 0;
 }
 
-static int save_target(const QfsVersion *version, QfsSavedFile *file) {
+static int save_target(const CliFile *version, QfsSavedFile *file) {
   char target[PATH_MAX + 1] = "";
-  if (qfs_version_readlink(version, target, sizeof target - 1) < 0)
+  if (cli_file_readlink(version, target, sizeof target - 1) < 0)
     return errno;
   file->target = g_strdup(target);
   return 0;
 }
 
-static int save_data(Saver *saver, const QfsVersion *version, QfsSavedFile *file) {
+static int save_data(Saver *saver, const CliFile *version, QfsSavedFile *file) {
   if (version->st.st_blocks * 512 < version->st.st_size)
     saver->spool_end += -saver->spool_end & (SPOOL_ALIGNMENT - 1);
   file->spool = saver->rollback->spool;
@@ -73,14 +73,13 @@ static int save(Saver *saver, Tree tree, const char *key, gboolean with_data) {
   QfsSavedFile *file = g_hash_table_lookup(tree.files, key);
   if (file != NULL && (!with_data || file->spool >= 0))
     return 0;
-  g_auto(QfsVersion) version = qfs_version_find(tree.top, key);
+  g_auto(CliFile) version = cli_file_find(tree.top, key);
   int error = version.error;
   if (error == ENOENT)
     return 0;
   if (error == 0) {
     file = g_new(QfsSavedFile, 1);
-    *file =
-        (QfsSavedFile){.st = version.st, .identity = qfs_version_identity(&version), .spool = -1};
+    *file = (QfsSavedFile){.st = version.st, .identity = cli_file_identity(&version), .spool = -1};
     g_hash_table_insert(tree.files, g_strdup(key), file);
     error = save_xattrs(&version, file);
   }
@@ -182,7 +181,7 @@ int qfs_rollback_check_data(QfsRollback *rollback) {
     if (!reads_old_data(step) || step->old.bytes == 0)
       continue;
     cli_progress_set(i, rollback->steps->len);
-    g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
+    g_auto(CliFile) old = cli_file_find(rollback->old, step->key);
     const int error = old.error != 0 ? old.error : qfs_copy_data(&old, -1, 0);
     if (error != 0 && error != ENOENT) {
       rollback->failed_key = g_strdup(step->key);
@@ -192,8 +191,8 @@ int qfs_rollback_check_data(QfsRollback *rollback) {
   return 0;
 }
 
-QfsVersion qfs_rollback_find_saved(GHashTable *files, const char *key) {
+CliFile qfs_rollback_find_saved(GHashTable *files, const char *key) {
   const QfsSavedFile *file = g_hash_table_lookup(files, key);
-  return file != NULL ? (QfsVersion){.fd = -1, .st = file->st, .saved = file}
-                      : (QfsVersion){.fd = -1, .error = ENOENT};
+  return file != NULL ? (CliFile){.fd = -1, .st = file->st, .saved = file}
+                      : (CliFile){.fd = -1, .error = ENOENT};
 }

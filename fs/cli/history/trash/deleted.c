@@ -125,13 +125,12 @@ char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry) {
   return qfs_trash_name(is_linked_value ? entry->number : qfs_key_dir(key), entry->seq);
 }
 
-QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
-                            const QfsRecord *version) {
+CliFile qfs_deleted_find(const CliStore *store, const QfsDeleted *node, const QfsRecord *version) {
   g_autofree char *source = version != node->live ? qfs_deleted_source(node, version) : NULL,
                   *path = source != NULL ? g_build_filename(QFS_AT_NAME, source, node->name, NULL)
                                          : qfs_deleted_path(node, "");
-  return qfs_version_of(source != NULL ? cli_open_control(store, path, O_PATH | O_NOFOLLOW)
-                                       : cli_open_below(store->root, path, O_PATH | O_NOFOLLOW));
+  return cli_file_of(source != NULL ? cli_open_control(store, path, O_PATH | O_NOFOLLOW)
+                                    : cli_open_below(store->root, path, O_PATH | O_NOFOLLOW));
 }
 
 static guint64 directory_of(const QfsRecord *row) {
@@ -328,8 +327,8 @@ static gboolean has_sqlite_header(const Loader *loader, const QfsDeleted *node,
                                   const QfsRecord *version) {
   if (version == NULL || is_directory(version))
     return FALSE;
-  g_auto(QfsVersion) file = qfs_deleted_find(loader->store, node, version);
-  return file.error == ENOENT || qfs_version_is_database(&file);
+  g_auto(CliFile) file = qfs_deleted_find(loader->store, node, version);
+  return file.error == ENOENT || cli_file_is_database(&file);
 }
 
 static gboolean is_database(const Loader *loader, const QfsDeleted *node) {

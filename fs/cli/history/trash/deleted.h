@@ -77,8 +77,7 @@ const QfsRecord *qfs_deleted_lost(const QfsDeleted *node);
 /* Returns the allocated name of the directory in .quorumfs/at that has this entry of `node`. */
 char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 /* Looks up an entry of `node`, or its current file. */
-QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
-                            const QfsRecord *version);
+CliFile qfs_deleted_find(const CliStore *store, const QfsDeleted *node, const QfsRecord *version);
 /* Returns TRUE if `entry` may have been made under another path, because the last change of `node` is not
  * known to be above the floors of its ancestors. A directory gets a floor when it moves to a used name. */
 gboolean qfs_deleted_may_be_foreign(const QfsDeleted *node, const QfsRecord *entry);

@@ -33,9 +33,9 @@ void cli_choice_add(const CliHistory *history, const char *at, guint number) {
 }
 
 /* Returns the first COMPARED_BYTES of a regular file, or else an empty string. */
-static GString *read_start(const QfsVersion *version) {
+static GString *read_start(const CliFile *version) {
   g_auto(CliFd) fd =
-      version->error == 0 && S_ISREG(version->st.st_mode) ? qfs_version_open(version) : -1;
+      version->error == 0 && S_ISREG(version->st.st_mode) ? cli_file_open(version) : -1;
   GString *start = g_string_sized_new(COMPARED_BYTES);
   const ssize_t length = fd >= 0 ? read(fd, start->str, COMPARED_BYTES) : 0;
   return g_string_set_size(start, (gsize)MAX(length, 0));
@@ -69,7 +69,7 @@ static void append_line(GString *text, const GString *content, gsize offset, con
   g_string_append(text, is_cut ? "\"...\n" : "\"\n");
 }
 
-void cli_choice_append_preview(GString *text, const QfsVersion *version, const QfsVersion *live) {
+void cli_choice_append_preview(GString *text, const CliFile *version, const CliFile *live) {
   char target[PATH_MAX] = "";
   if (version->error == 0 && S_ISLNK(version->st.st_mode) &&
       readlinkat(version->fd, "", target, sizeof target - 1) > 0) {

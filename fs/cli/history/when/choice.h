@@ -13,7 +13,7 @@ gboolean cli_choice_is_possible(void);
 void cli_choice_add(const CliHistory *history, const char *at, guint number);
 /* Appends an escaped line about `version` to `text`: the target of a link, or the first line of a text
  * file that differs from `live`, which need not exist. Compares at most the first MiB. */
-void cli_choice_append_preview(GString *text, const QfsVersion *version, const QfsVersion *live);
+void cli_choice_append_preview(GString *text, const CliFile *version, const CliFile *live);
 /* If cli_fail_ambiguous has printed offers since the last call, waits for a choice, runs it and
  * returns its exit status. Without a choice, returns `status`. No file of the store may be open. */
 int cli_choice_run(int status);

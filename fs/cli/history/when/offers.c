@@ -9,9 +9,9 @@
 gboolean cli_cuts_hard_link(const CliHistory *history, const CliState *at) {
   if (history->effect != CLI_REPLACES_FILES)
     return FALSE;
-  g_auto(QfsVersion) live = cli_state_find(history, CLI_NOW), old = cli_state_find(history, at);
+  g_auto(CliFile) live = cli_state_find(history, CLI_NOW), old = cli_state_find(history, at);
   return live.error == 0 && old.error == 0 && !S_ISDIR(live.st.st_mode) && live.st.st_nlink > 1 &&
-         qfs_version_compare(&old, &live) != QFS_NOTHING_DIFFERS;
+         cli_file_compare(&old, &live) != QFS_NOTHING_DIFFERS;
 }
 
 static char *command_for(const CliHistory *history, const char *at) {
@@ -60,8 +60,8 @@ json_t *cli_offer(CliOffers *offers, const CliHistory *history, const char *at, 
   g_string_append_printf(text, "  %s  %s%s\n", local, what,
                          cli_cuts_hard_link(history, &state) ? " (the hard link will be cut)" : "");
   if (cli_choice_is_possible()) {
-    g_auto(QfsVersion) version = cli_state_find(history, &state),
-                       live = cli_state_find(history, CLI_NOW);
+    g_auto(CliFile) version = cli_state_find(history, &state),
+                    live = cli_state_find(history, CLI_NOW);
     cli_choice_append_preview(text, &version, &live);
   }
   g_string_append_printf(text, "    %s\n", command);
@@ -75,17 +75,17 @@ void cli_offer_row(CliOffers *offers, const CliHistory *history, const QfsTimeli
   cli_offer(offers, history, at->name, row->time_s, what);
 }
 
-void cli_offer_versions(CliOffers *offers, const CliHistory *history, const QfsVersion *live,
+void cli_offer_versions(CliOffers *offers, const CliHistory *history, const CliFile *live,
                         gint64 time_s) {
   int status;
   g_autoptr(GArray) rows = qfs_timeline_rows(history, &status);
   const guint limit = qfs_json_length(offers->choices) + VERSIONS_OFFERED;
   for (guint i = 0; i < rows->len && qfs_json_length(offers->choices) < limit; i++) {
     const QfsTimelineRow *row = &g_array_index(rows, QfsTimelineRow, i);
-    g_auto(QfsVersion) version = cli_state_find(history, &row->at);
+    g_auto(CliFile) version = cli_state_find(history, &row->at);
     if (row->size >= 0 && version.error == 0 && row->at.kind != CLI_STATE_NOW &&
         (i + 1 == rows->len || row[1].time_s <= time_s) &&
-        (live->error != 0 || qfs_version_compare(&version, live) == QFS_CONTENT_DIFFERS))
+        (live->error != 0 || cli_file_compare(&version, live) == QFS_CONTENT_DIFFERS))
       cli_offer_row(offers, history, row,
                     row->database_at.kind != CLI_STATE_NONE ? &row->database_at : &row->at);
   }
@@ -96,12 +96,12 @@ void cli_offer_revision(CliOffers *offers, const CliHistory *history, CliWhen wh
   CliState at;
   if (!history->is_multihost || cli_state_at(history, when, &at) != 0)
     return;
-  g_auto(QfsVersion) old = cli_state_find(history, &at);
+  g_auto(CliFile) old = cli_state_find(history, &at);
   if (old.error != 0 || S_ISDIR(old.st.st_mode))
     return;
   for (guint i = 0; i < count; i++) {
-    g_auto(QfsVersion) listed = cli_state_find(history, &rows[i].at);
-    if (listed.error == 0 && qfs_version_compare(&old, &listed) == QFS_NOTHING_DIFFERS)
+    g_auto(CliFile) listed = cli_state_find(history, &rows[i].at);
+    if (listed.error == 0 && cli_file_compare(&old, &listed) == QFS_NOTHING_DIFFERS)
       return;
   }
   const QfsTimelineRow row = {

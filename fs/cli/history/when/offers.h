@@ -29,7 +29,7 @@ int cli_offers_fail(const CliOffers *offers, const CliHistory *history, const ch
 void cli_offer_row(CliOffers *offers, const CliHistory *history, const QfsTimelineRow *row,
                    const CliState *at);
 /* Offers the newest versions whose content differs from that of `live`, up to the first after `time_s`. */
-void cli_offer_versions(CliOffers *offers, const CliHistory *history, const QfsVersion *live,
+void cli_offer_versions(CliOffers *offers, const CliHistory *history, const CliFile *live,
                         gint64 time_s);
 /* Offers the revision at `when`, unless one of the `count` rows has that version. The rows lack the versions
  * before an append or a change in place, because the trash does not keep those. */

@@ -61,10 +61,10 @@ static GArray *list_states(const CliHistory *history, const QfsDeleted *node) {
 }
 
 /* Returns the kind of change between two versions, or NULL if there is none. */
-static const char *change_between(const QfsVersion *before, const QfsVersion *after) {
+static const char *change_between(const CliFile *before, const CliFile *after) {
   if (before->error != 0 || after->error != 0)
     return before->error == after->error ? NULL : after->error == 0 ? "added" : "removed";
-  const QfsDifference difference = qfs_version_compare(before, after);
+  const QfsDifference difference = cli_file_compare(before, after);
   if (difference == QFS_CONTENT_DIFFERS ||
       (S_ISDIR(after->st.st_mode) && !qfs_same_time(before->st.st_mtim, after->st.st_mtim)))
     return "changed";
@@ -73,7 +73,7 @@ static const char *change_between(const QfsVersion *before, const QfsVersion *af
 
 /* Returns the user who replaced the file of `previous` by `version`, provided that this was the last change
  * of `version`. Otherwise returns an unknown author. */
-static QfsAuthor replacer_of(const State *previous, const QfsVersion *version) {
+static QfsAuthor replacer_of(const State *previous, const CliFile *version) {
   const QfsRecord *entry = previous != NULL ? previous->entry : NULL;
   const struct timespec ctime = version->st.st_ctim;
   const gboolean is_last_change =
@@ -83,7 +83,7 @@ static QfsAuthor replacer_of(const State *previous, const QfsVersion *version) {
 }
 
 /* `previous` is the last state before `state`, or NULL. */
-static void add_row(GArray *rows, const QfsVersion *version, const char *change, const State *state,
+static void add_row(GArray *rows, const CliFile *version, const char *change, const State *state,
                     const State *previous) {
   const gboolean exists = version->error == 0,
                  was_deleted = previous != NULL && previous->entry != NULL &&
@@ -99,7 +99,7 @@ static void add_row(GArray *rows, const QfsVersion *version, const char *change,
   const QfsTimelineRow row = {
       .change = change,
       .at = state->at,
-      .database_at = exists && qfs_version_is_database(version) ? state->at : (CliState){0},
+      .database_at = exists && cli_file_is_database(version) ? state->at : (CliState){0},
       .time_s = time_s,
       .remover = qfs_remover_of(!exists && was_deleted ? previous->entry : NULL),
       .replacer = replacer_of(previous, version),
@@ -140,7 +140,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   if (node == NULL)
     return rows;
   g_autoptr(GArray) states = list_states(history, node);
-  g_auto(QfsVersion) before = {.fd = -1, .error = ENOENT};
+  g_auto(CliFile) before = {.fd = -1, .error = ENOENT};
   const State *previous = NULL;
   gboolean has_before = FALSE, has_gap = FALSE;
   for (guint i = 0; i < states->len; i++) {
@@ -151,7 +151,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
       previous = state;
       continue;
     }
-    g_auto(QfsVersion) version = cli_state_find(history, &state->at);
+    g_auto(CliFile) version = cli_state_find(history, &state->at);
     if (version.error == ESTALE) /* The snapshot or entry has expired meanwhile. */
       continue;
     if (version.error != 0 && version.error != ENOENT) {
@@ -172,7 +172,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
       extend_row((QfsTimelineRow *)rows->data, state);
     has_before = TRUE;
     has_gap = FALSE;
-    qfs_version_clear(&before);
+    cli_file_clear(&before);
     before = version;
     version.fd = -1;
     previous = state;

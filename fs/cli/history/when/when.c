@@ -12,7 +12,7 @@ static gboolean is_removal(const QfsTimelineRow *row) {
   return g_str_equal(row->change, "removed");
 }
 
-static int fail_without_previous(const CliHistory *history, const QfsVersion *live) {
+static int fail_without_previous(const CliHistory *history, const CliFile *live) {
   static const char reason[] = "the trash may not have the version before its last change";
   g_auto(CliOffers) offers = cli_offers_new();
   cli_offer_versions(&offers, history, live, G_MAXINT64);
@@ -33,7 +33,7 @@ static int fail_without_previous(const CliHistory *history, const QfsVersion *li
 /* Returns TRUE if the last change of the path has made `entry`. The times must be equal, because the hosts of
  * a store in etcd date other changes by their own clocks. */
 static gboolean is_from_last_change(const CliHistory *history, QfsDeleted *node,
-                                    const QfsRecord *entry, const QfsVersion *live) {
+                                    const QfsRecord *entry, const CliFile *live) {
   if (live->error == 0)
     return live->st.st_ctim.tv_sec * NS_PER_S + live->st.st_ctim.tv_nsec ==
            qfs_trash_entry_time(entry);
@@ -45,20 +45,20 @@ static gboolean is_from_last_change(const CliHistory *history, QfsDeleted *node,
 /* Returns the newest version in the trash that is no repeat of the current value, as far as the versions follow
  * each other without a gap. The store keeps a large value even if a put replaces it with the same bytes. */
 static const QfsRecord *skip_repeats(const CliHistory *history, QfsDeleted *node,
-                                     const QfsVersion *live) {
+                                     const CliFile *live) {
   const QfsRecord *entry = qfs_deleted_version(node, 1);
   for (guint n = 2; live->error == 0 && qfs_trash_entry_is_replaced(entry); n++) {
-    g_auto(QfsVersion) old = qfs_deleted_find(history->store, node, entry);
+    g_auto(CliFile) old = qfs_deleted_find(history->store, node, entry);
     const QfsRecord *earlier = qfs_deleted_version(node, n);
-    if (old.error != 0 || qfs_version_compare(&old, live) == QFS_CONTENT_DIFFERS ||
-        earlier == NULL || qfs_trash_entry_time(earlier) != entry->attr.ctime_ns)
+    if (old.error != 0 || cli_file_compare(&old, live) == QFS_CONTENT_DIFFERS || earlier == NULL ||
+        qfs_trash_entry_time(earlier) != entry->attr.ctime_ns)
       break;
     entry = earlier;
   }
   return entry;
 }
 
-static int use_previous(const CliHistory *history, const QfsVersion *live, CliState *out) {
+static int use_previous(const CliHistory *history, const CliFile *live, CliState *out) {
   if (live->error != 0 && live->error != ENOENT)
     return cli_history_fail(history, history->path, live->error);
   g_autoptr(QfsDeleted) node = qfs_deleted_load(history, QFS_LOAD_SIDECARS);
@@ -78,10 +78,10 @@ static int use_previous(const CliHistory *history, const QfsVersion *live, CliSt
   entry = skip_repeats(history, node, live);
   if (entry->kind == QFS_KIND_DIRECTORY || qfs_deleted_may_be_foreign(node, entry))
     return fail_without_previous(history, live);
-  g_auto(QfsVersion) old = qfs_deleted_find(history->store, node, entry);
+  g_auto(CliFile) old = qfs_deleted_find(history->store, node, entry);
   /* What a replaced link would show depends on its target, which may be the very file that replaced it. */
   if (live->error == 0 && old.error == 0 &&
-      (S_ISLNK(old.st.st_mode) || qfs_version_compare(&old, live) != QFS_CONTENT_DIFFERS))
+      (S_ISLNK(old.st.st_mode) || cli_file_compare(&old, live) != QFS_CONTENT_DIFFERS))
     return fail_without_previous(history, live);
   g_autofree char *time = qfs_snapshot_time_text(qfs_trash_entry_time(entry) / NS_PER_S),
                   *name = qfs_deleted_source(node, entry);
@@ -143,7 +143,7 @@ static int use_time(const CliHistory *history, CliWhen when, CliState *out) {
 
 static int fail_as_hard_linked(const CliHistory *history, const CliState *at) {
   g_auto(CliOffers) offers = cli_offers_new();
-  g_auto(QfsVersion) old = cli_state_find(history, at);
+  g_auto(CliFile) old = cli_state_find(history, at);
   g_autofree char *size = cli_size_text(old.st.st_size);
   cli_offer(&offers, history, at->name, old.st.st_ctim.tv_sec, size);
   offers.reason = CLI_REASON_HARD_LINK;
@@ -161,7 +161,7 @@ static int fail_as_hard_linked(const CliHistory *history, const CliState *at) {
 static int use_version(const CliHistory *history, CliWhen when, CliState *out) {
   if (cli_state_check_links(history, when.text) != CLI_OK)
     return CLI_FAILED;
-  g_auto(QfsVersion) live = cli_state_find(history, CLI_NOW);
+  g_auto(CliFile) live = cli_state_find(history, CLI_NOW);
   const gboolean is_previous = when.form == CLI_WHEN_PREVIOUS;
   if (!is_previous &&
       (when.time_s > history->now_s || (live.error == 0 && S_ISDIR(live.st.st_mode))))
