@@ -2,7 +2,7 @@
  * (rollback.h) and reports its changes.
  *
  * The command offers a choice instead of acting if `previous` follows an append, a chmod or an overwrite
- * in several steps, if the file changed within the given second, or if no snapshot shows that time
+ * in several writes, if the file changed within the given second, or if no snapshot shows that time
  * (snapshot_check.c). It also does so if the version in the trash equals the current file, if the file was
  * renamed or a directory above it replaced, and, unless a version is named, if the path has a symbolic
  * link or a hard link would be cut.
@@ -58,20 +58,20 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Restore, restore_clear)
 
 /* ---- Reporting ---- */
 
-static const char *const change_names[QFS_STEP_KINDS] = {[QFS_STEP_ADD] = "added",
-                                                         [QFS_STEP_CHANGE] = "changed",
-                                                         [QFS_STEP_REMOVE] = "removed",
-                                                         [QFS_STEP_RENAME] = "renamed"};
+static const char *const change_names[QFS_ACTION_KINDS] = {[QFS_ACTION_ADD] = "added",
+                                                           [QFS_ACTION_CHANGE] = "changed",
+                                                           [QFS_ACTION_REMOVE] = "removed",
+                                                           [QFS_ACTION_RENAME] = "renamed"};
 
 static char *path_of(const Restore *r, const char *key) {
   return g_build_filename(r->history.root, key, NULL);
 }
 
-static void fail_as_closed(const Restore *r, const QfsStep *step) {
-  g_autofree char *path = path_of(r, step->key);
+static void fail_as_closed(const Restore *r, const QfsAction *action) {
+  g_autofree char *path = path_of(r, action->key);
   g_autoptr(GString) files = g_string_new(NULL);
-  for (guint i = 0; i < step->held->len; i++) {
-    g_autofree char *word = cli_path_word(r->history.root, step->held->pdata[i], FALSE);
+  for (guint i = 0; i < action->held->len; i++) {
+    g_autofree char *word = cli_path_word(r->history.root, action->held->pdata[i], FALSE);
     g_string_append_printf(files, " %s", word);
   }
   cli_refuse(CLI_CODE_DENIED, CLI_REASON_WOULD_EXPOSE,
@@ -79,7 +79,7 @@ static void fail_as_closed(const Restore *r, const QfsStep *step) {
              "because some users would gain access to data that the snapshot lacks:%s%s; stop the "
              "programs "
              "that write those files or move the files away, and run the command again",
-             path, files->str, step->held->len == QFS_HELD_MAX ? " ..." : "");
+             path, files->str, action->held->len == QFS_HELD_MAX ? " ..." : "");
 }
 
 static int fail_at(const Restore *r, const char *key, int error) {
@@ -128,17 +128,17 @@ static void fail_as_blocked(Restore *r, const GPtrArray *keys, const char *cause
 }
 
 /* Counts the changes that a user sees, and that have reached at least `state`. */
-static guint count_changes(const Restore *r, QfsStepState state) {
+static guint count_changes(const Restore *r, QfsActionState state) {
   guint count = 0;
-  for (guint i = 0; i < r->rollback.steps->len; i++) {
-    const QfsStep *step = r->rollback.steps->pdata[i];
-    count += step->kind >= QFS_STEP_ADD && step->state >= state;
+  for (guint i = 0; i < r->rollback.actions->len; i++) {
+    const QfsAction *action = r->rollback.actions->pdata[i];
+    count += action->kind >= QFS_ACTION_ADD && action->state >= state;
   }
   return count;
 }
 
-static gboolean is_reported(const Restore *r, const QfsStep *step) {
-  return step->kind >= QFS_STEP_ADD && (cli_run.dry_run || step->state == QFS_STEP_DONE);
+static gboolean is_reported(const Restore *r, const QfsAction *action) {
+  return action->kind >= QFS_ACTION_ADD && (cli_run.dry_run || action->state == QFS_ACTION_DONE);
 }
 
 static void add_paths(const Restore *r, json_t *result, const char *name, const GPtrArray *keys) {
@@ -158,19 +158,19 @@ static int print_json(const Restore *r) {
     qfs_json_set_flag(result, "created", r->undo_obstacle == UNDO_LACKS_PATH);
   qfs_json_set_flag(result, "dry_run", cli_run.dry_run);
   qfs_json_set_number(result, "failed", r->failed);
-  for (QfsStepKind kind = QFS_STEP_ADD; kind < QFS_STEP_KINDS; kind++)
+  for (QfsActionKind kind = QFS_ACTION_ADD; kind < QFS_ACTION_KINDS; kind++)
     json_object_set_new(result, change_names[kind], json_array());
-  for (guint i = 0; i < r->rollback.steps->len; i++) {
-    const QfsStep *step = r->rollback.steps->pdata[i];
-    if (!is_reported(r, step))
+  for (guint i = 0; i < r->rollback.actions->len; i++) {
+    const QfsAction *action = r->rollback.actions->pdata[i];
+    if (!is_reported(r, action))
       continue;
-    json_t *list = json_object_get(result, change_names[step->kind]);
-    g_autofree char *path = path_of(r, step->key);
-    if (step->kind != QFS_STEP_RENAME) {
+    json_t *list = json_object_get(result, change_names[action->kind]);
+    g_autofree char *path = path_of(r, action->key);
+    if (action->kind != QFS_ACTION_RENAME) {
       json_array_append_new(list, qfs_json_string(path));
       continue;
     }
-    g_autofree char *old_path = path_of(r, step->rename_source->live_key);
+    g_autofree char *old_path = path_of(r, action->rename_source->live_key);
     json_t *rename = json_object();
     qfs_json_set_text(rename, "path", path);
     qfs_json_set_text(rename, "old_path", old_path);
@@ -181,17 +181,17 @@ static int print_json(const Restore *r) {
   return cli_confirm(result, "%s", "");
 }
 
-static void append_change(const Restore *r, GString *text, const QfsStep *step) {
-  g_autofree char *path = cli_path_word(r->history.root, step->key, step->is_directory);
-  g_string_append_printf(text, "%-8s ", change_names[step->kind]);
-  if (step->kind == QFS_STEP_RENAME) {
+static void append_change(const Restore *r, GString *text, const QfsAction *action) {
+  g_autofree char *path = cli_path_word(r->history.root, action->key, action->is_directory);
+  g_string_append_printf(text, "%-8s ", change_names[action->kind]);
+  if (action->kind == QFS_ACTION_RENAME) {
     g_autofree char *old_path =
-        cli_path_word(r->history.root, step->rename_source->live_key, step->is_directory);
+        cli_path_word(r->history.root, action->rename_source->live_key, action->is_directory);
     g_string_append_printf(text, "%s -> ", old_path);
   }
   g_string_append(text, path);
-  if (step->deadline_ms != 0 && step->kind != QFS_STEP_REMOVE) {
-    g_autofree char *time = cli_time_text(step->deadline_ms / 1000);
+  if (action->deadline_ms != 0 && action->kind != QFS_ACTION_REMOVE) {
+    g_autofree char *time = cli_time_text(action->deadline_ms / 1000);
     g_string_append_printf(text, " (expires %s)", time);
   }
   g_string_append_c(text, '\n');
@@ -200,14 +200,15 @@ static void append_change(const Restore *r, GString *text, const QfsStep *step) 
 /* Appends the command that removes the path that the rollback has created, with the sidecars of a database. */
 static void append_removal(const Restore *r, GString *text) {
   g_autoptr(GString) words = g_string_new(NULL);
-  for (guint i = 0; i < r->rollback.steps->len; i++) {
-    const QfsStep *step = r->rollback.steps->pdata[i];
-    const gboolean is_path = g_str_equal(step->key, r->history.key);
-    if (step->kind != QFS_STEP_ADD || !is_reported(r, step) || (step->is_directory && !is_path))
+  for (guint i = 0; i < r->rollback.actions->len; i++) {
+    const QfsAction *action = r->rollback.actions->pdata[i];
+    const gboolean is_path = g_str_equal(action->key, r->history.key);
+    if (action->kind != QFS_ACTION_ADD || !is_reported(r, action) ||
+        (action->is_directory && !is_path))
       continue;
-    g_autofree char *path = cli_path_word(r->history.root, step->key, FALSE);
-    g_string_append_printf(words, "%s %s", step->is_directory ? " -r" : "", path);
-    if (step->is_directory) /* The remaining steps are inside it. */
+    g_autofree char *path = cli_path_word(r->history.root, action->key, FALSE);
+    g_string_append_printf(words, "%s %s", action->is_directory ? " -r" : "", path);
+    if (action->is_directory) /* The remaining actions are inside it. */
       break;
   }
   g_string_append_printf(text, "To undo this:      rm%s\n", words->str);
@@ -215,15 +216,15 @@ static void append_removal(const Restore *r, GString *text) {
 
 static int print_text(const Restore *r) {
   g_autoptr(GString) text = g_string_new(NULL);
-  for (guint i = 0; i < r->rollback.steps->len; i++)
-    if (is_reported(r, r->rollback.steps->pdata[i]))
-      append_change(r, text, r->rollback.steps->pdata[i]);
+  for (guint i = 0; i < r->rollback.actions->len; i++)
+    if (is_reported(r, r->rollback.actions->pdata[i]))
+      append_change(r, text, r->rollback.actions->pdata[i]);
   for (guint i = 0; i < r->rollback.kept->len; i++) {
     g_autofree char *path = cli_path_word(r->history.root, r->rollback.kept->pdata[i], FALSE);
     g_string_append_printf(text, "kept     %s (an expiring key blocks its way back)\n", path);
   }
-  const guint planned = count_changes(r, QFS_STEP_PLANNED),
-              count = cli_run.dry_run ? planned : count_changes(r, QFS_STEP_DONE);
+  const guint planned = count_changes(r, QFS_ACTION_PLANNED),
+              count = cli_run.dry_run ? planned : count_changes(r, QFS_ACTION_DONE);
   g_autofree char *at = cli_state_word(&r->at);
   if (count < planned)
     g_string_append_printf(text, "%u of ", count);
@@ -367,7 +368,7 @@ static int take_undo_snapshot(Restore *r) {
   return error == 0 ? cli_history_open(&r->history, r->undo) : -1;
 }
 
-/* Notes the revision that undoes the rollback, and saves what the steps will read. Returns an exit status. */
+/* Notes the revision that undoes the rollback, and saves what the actions will read. Returns an exit status. */
 static int save_revisions(Restore *r) {
   CliState now = {0};
   errno = cli_state_at(&r->history, cli_when_parse(&r->history, "0s"), &now);
@@ -388,13 +389,13 @@ static int save_revisions(Restore *r) {
 
 static gboolean has_created_path(const Restore *r) {
   gboolean is_added = FALSE;
-  for (guint i = 0; i < r->rollback.steps->len; i++) {
-    const QfsStep *step = r->rollback.steps->pdata[i];
-    if (!g_str_equal(step->key, r->history.key))
+  for (guint i = 0; i < r->rollback.actions->len; i++) {
+    const QfsAction *action = r->rollback.actions->pdata[i];
+    if (!g_str_equal(action->key, r->history.key))
       continue;
-    if (step->kind == QFS_STEP_REMOVE) /* The path had another type. */
+    if (action->kind == QFS_ACTION_REMOVE) /* The path had another type. */
       return FALSE;
-    is_added |= step->kind == QFS_STEP_ADD && step->state == QFS_STEP_DONE;
+    is_added |= action->kind == QFS_ACTION_ADD && action->state == QFS_ACTION_DONE;
   }
   return is_added;
 }
@@ -413,19 +414,20 @@ static void check_undo_revision(Restore *r) {
 static void apply(Restore *r, int backup) {
   qfs_rollback_apply(&r->rollback, backup);
   for (guint i = 0; i < r->rollback.order->len; i++) {
-    const QfsStep *step = r->rollback.order->pdata[i];
-    if (step->error != 0 && step->error != ECANCELED) {
-      if (step->error == QFS_EHOLDS)
-        fail_as_closed(r, step);
+    const QfsAction *action = r->rollback.order->pdata[i];
+    if (action->error != 0 && action->error != ECANCELED) {
+      if (action->error == QFS_EHOLDS)
+        fail_as_closed(r, action);
       else
-        fail_at(r, step->key, step->error == ETIME || step->error == EEXIST ? EAGAIN : step->error);
+        fail_at(r, action->key,
+                action->error == ETIME || action->error == EEXIST ? EAGAIN : action->error);
       r->failed++;
     }
   }
   g_autofree char *at = qfs_shell_word(r->at.name);
   if (cli_stopped_by != 0)
     cli_error("restore: interrupted; run the command again with --at %s to finish it", at);
-  else if (count_changes(r, QFS_STEP_DONE) + r->failed < count_changes(r, QFS_STEP_PLANNED))
+  else if (count_changes(r, QFS_ACTION_DONE) + r->failed < count_changes(r, QFS_ACTION_PLANNED))
     cli_error("restore: nothing was removed after the first failure; once its cause is fixed, --at "
               "%s finishes the rollback",
               at);
@@ -463,7 +465,7 @@ static int run(Restore *r) {
   if (unreadable != 0)
     return fail_at(r, r->rollback.failed_key, unreadable);
   int confirmed = CLI_OK;
-  const gboolean changes = !cli_run.dry_run && count_changes(r, QFS_STEP_PLANNED) > 0;
+  const gboolean changes = !cli_run.dry_run && count_changes(r, QFS_ACTION_PLANNED) > 0;
   if (changes && r->history.is_multihost) {
     if (save_revisions(r) != CLI_OK)
       return CLI_FAILED;

@@ -1,6 +1,6 @@
-/* apply.c - applies the steps of a rollback. See rollback.h.
+/* apply.c - applies the actions of a rollback. See rollback.h.
  *
- * One thread takes the steps in order. If the rollback only adds, it hands the files that depend on no
+ * One thread takes the actions in order. If the rollback only adds, it hands the files that depend on no
  * other to a thread pool, which finishes them before the first directory gets its attributes.
  */
 #include "fs/cli/history/common/copy_file.h"
@@ -22,7 +22,7 @@ static int error_of(long result) {
   return result < 0 ? errno : 0;
 }
 
-/* ---- Finding the files of a step ---- */
+/* ---- Finding the files of an action ---- */
 
 /* A name in a directory that has been checked. */
 typedef struct {
@@ -74,20 +74,20 @@ static CliFile find_in(const Slot *slot) {
 }
 
 /* Checks that the database of a sidecar is still as the source has it. A checkpoint may have changed it. */
-static int check_database(const QfsRollback *rollback, const QfsStep *step, const Slot *slot) {
-  if (step->database == NULL)
+static int check_database(const QfsRollback *rollback, const QfsAction *action, const Slot *slot) {
+  if (action->database == NULL)
     return 0;
-  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->database),
-                  live = cli_file_in(slot->dir, cli_name_of(step->database));
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, action->database),
+                  live = cli_file_in(slot->dir, cli_name_of(action->database));
   return old.error == 0 && live.error == 0 && cli_file_compare(&old, &live) != QFS_CONTENT_DIFFERS
              ? 0
              : EAGAIN;
 }
 
-static void finish(QfsStep *step, int error) {
-  step->error = error;
+static void finish(QfsAction *action, int error) {
+  action->error = error;
   if (qfs_is_copied(error))
-    step->state = QFS_STEP_DONE;
+    action->state = QFS_ACTION_DONE;
 }
 
 /* ---- Attributes ---- */
@@ -150,13 +150,13 @@ static gboolean is_public(const CliFile *directory) {
 /* Takes from a directory what its old version did not grant, because files return before it gets its
  * attributes. It keeps as much as its mode can express, since a failure may leave it in this state. If the
  * two versions have different owners, it belongs to the caller meanwhile. */
-static int narrow_directory(QfsStep *step, const CliFile *old, const CliFile *live) {
+static int narrow_directory(QfsAction *action, const CliFile *old, const CliFile *live) {
   if (qfs_directory_admits_no_more(live, old))
     return 0;
-  step->has_narrowed = TRUE;
-  step->was_as_open = qfs_directory_admits_no_more(old, live);
+  action->has_narrowed = TRUE;
+  action->was_as_open = qfs_directory_admits_no_more(old, live);
   if (live->st.st_uid != old->st.st_uid && is_public(live) && is_public(old))
-    step->borrowed = (QfsStepFile){.ino = live->st.st_ino, .uid = live->st.st_uid};
+    action->borrowed = (QfsActionFile){.ino = live->st.st_ino, .uid = live->st.st_uid};
   if (live->st.st_uid != old->st.st_uid &&
       fchownat(live->fd, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH) != 0)
     return errno;
@@ -175,12 +175,12 @@ static int narrow_directory(QfsStep *step, const CliFile *old, const CliFile *li
   return take_over(live);
 }
 
-static int enter(const QfsRollback *rollback, QfsStep *step, const CliFile *live) {
-  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->key);
+static int enter(const QfsRollback *rollback, QfsAction *action, const CliFile *live) {
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, action->key);
   if (old.error != 0 && old.error != ENOENT)
     return old.error;
-  const gboolean stays = step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode);
-  const int error = stays ? narrow_directory(step, &old, live) : 0;
+  const gboolean stays = action->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode);
+  const int error = stays ? narrow_directory(action, &old, live) : 0;
   struct stat now;
   if (error != 0 || fstat(live->fd, &now) != 0)
     return error != 0 ? error : errno;
@@ -217,8 +217,8 @@ static gboolean is_new_directory(const CliFile *made) {
   return is_empty(made);
 }
 
-/* The directory stays private until its QFS_STEP_LEAVE. */
-static int add_directory(QfsRollback *rollback, const QfsStep *step, const Slot *slot) {
+/* The directory stays private until its QFS_ACTION_LEAVE. */
+static int add_directory(QfsRollback *rollback, const QfsAction *action, const Slot *slot) {
   const QfsKnownDirectory *above = slot->known;
   g_autofree char *name =
       rollback->only_adds && above->draft == NULL ? qfs_draft_name() : g_strdup(slot->name);
@@ -227,8 +227,8 @@ static int add_directory(QfsRollback *rollback, const QfsStep *step, const Slot 
   g_auto(CliFile) made = cli_file_in(slot->dir, name);
   if (made.error != 0 || !(above->is_private || is_new_directory(&made)))
     return made.error != 0 && made.error != ENOENT ? made.error : EAGAIN;
-  QfsKnownDirectory *known = qfs_rollback_know(rollback, step->key, &made);
-  g_autofree char *dir = directory_of(step->key);
+  QfsKnownDirectory *known = qfs_rollback_know(rollback, action->key, &made);
+  g_autofree char *dir = directory_of(action->key);
   if (rollback->only_adds) {
     known->draft = g_build_filename(above->draft != NULL ? above->draft : dir, name, NULL);
     known->is_private = is_private(&made);
@@ -238,11 +238,11 @@ static int add_directory(QfsRollback *rollback, const QfsStep *step, const Slot 
 
 /* Completes a directory of a draft, and publishes the draft if this is its top. A draft that cannot be
  * published is removed. */
-static int leave_draft(const QfsRollback *rollback, QfsStep *step, const Slot *slot,
+static int leave_draft(const QfsRollback *rollback, QfsAction *action, const Slot *slot,
                        QfsKnownDirectory *known) {
   const Slot own = {slot->dir, slot->known, cli_name_of(known->draft), slot->error};
-  g_auto(CliFile) live = find_in(&own), old = qfs_rollback_find_old(rollback, step->key);
-  int failure = check_directory(rollback, step->key, &live);
+  g_auto(CliFile) live = find_in(&own), old = qfs_rollback_find_old(rollback, action->key);
+  int failure = check_directory(rollback, action->key, &live);
   const int error = failure != 0     ? failure
                     : old.error != 0 ? old.error
                                      : qfs_copy_attributes(&old, live.fd);
@@ -252,17 +252,17 @@ static int leave_draft(const QfsRollback *rollback, QfsStep *step, const Slot *s
       (failure == 0 && (failure = qfs_draft_publish(slot->dir, own.name, slot->name)) == 0))
     return error;
   /* The entries go before their directories, and no longer count as restored. */
-  for (guint i = step->index - 1; i > step->next_entry; i--) {
-    QfsStep *inside = rollback->steps->pdata[i];
+  for (guint i = action->index - 1; i > action->next_entry; i--) {
+    QfsAction *inside = rollback->actions->pdata[i];
     if (!qfs_is_copied(inside->error))
       continue;
     inside->error = ECANCELED;
     g_auto(Slot) at = open_slot(rollback, inside->key);
-    if (at.error == 0 && inside->kind == QFS_STEP_ADD)
+    if (at.error == 0 && inside->kind == QFS_ACTION_ADD)
       unlinkat(at.dir, at.name, inside->is_directory ? AT_REMOVEDIR : 0);
   }
   if (slot->error != 0 || unlinkat(slot->dir, own.name, AT_REMOVEDIR) != 0)
-    step->from = g_strdup(known->draft);
+    action->from = g_strdup(known->draft);
   return failure == EEXIST ? EAGAIN : failure;
 }
 
@@ -282,55 +282,56 @@ static gboolean is_from_source(const QfsRollback *rollback, const char *key, con
   return names != NULL;
 }
 
-static void note_held(QfsStep *step, const char *key) {
-  if (step->held->len < QFS_HELD_MAX &&
-      !g_ptr_array_find_with_equal_func(step->held, key, g_str_equal, NULL))
-    g_ptr_array_add(step->held, g_strdup(key));
+static void note_held(QfsAction *action, const char *key) {
+  if (action->held->len < QFS_HELD_MAX &&
+      !g_ptr_array_find_with_equal_func(action->held, key, g_str_equal, NULL))
+    g_ptr_array_add(action->held, g_strdup(key));
 }
 
-/* Returns TRUE if a file that the source lacks remains anywhere below the directory of `step`, or has
- * appeared there since the plan was made. Sets step->held. */
-static gboolean holds_other_files(const QfsRollback *rollback, QfsStep *step, const CliFile *live) {
-  step->held = g_ptr_array_new_with_free_func(g_free);
-  for (guint i = step->next_entry; i < step->index; i++) {
-    const QfsStep *inside = rollback->steps->pdata[i];
+/* Returns TRUE if a file that the source lacks remains anywhere below the directory of `action`, or has
+ * appeared there since the plan was made. Sets action->held. */
+static gboolean holds_other_files(const QfsRollback *rollback, QfsAction *action,
+                                  const CliFile *live) {
+  action->held = g_ptr_array_new_with_free_func(g_free);
+  for (guint i = action->next_entry; i < action->index; i++) {
+    const QfsAction *inside = rollback->actions->pdata[i];
     if (inside->error == QFS_EHOLDS)
-      note_held(step, inside->held->pdata[0]);
-    else if (inside->is_spared || (inside->live.ino != 0 && inside->state != QFS_STEP_DONE))
-      note_held(step, inside->key);
+      note_held(action, inside->held->pdata[0]);
+    else if (inside->is_spared || (inside->live.ino != 0 && inside->state != QFS_ACTION_DONE))
+      note_held(action, inside->key);
   }
   g_autoptr(GPtrArray) pending = g_ptr_array_new_with_free_func(g_free);
-  if (step->held->len == 0 && !is_from_source(rollback, step->key, live, pending))
-    note_held(step, step->key);
-  while (step->held->len < QFS_HELD_MAX && pending->len > 0) {
+  if (action->held->len == 0 && !is_from_source(rollback, action->key, live, pending))
+    note_held(action, action->key);
+  while (action->held->len < QFS_HELD_MAX && pending->len > 0) {
     g_autofree char *key = g_ptr_array_steal_index(pending, pending->len - 1);
     g_auto(CliFile) file = cli_file_find(rollback->live, key);
     if (!is_from_source(rollback, key, &file, pending))
-      note_held(step, key);
+      note_held(action, key);
   }
-  return step->held->len > 0;
+  return action->held->len > 0;
 }
 
-static const QfsStep *first_step_of(const QfsRollback *rollback, const QfsStep *last) {
-  return rollback->steps->pdata[last->next_entry];
+static const QfsAction *first_action_of(const QfsRollback *rollback, const QfsAction *last) {
+  return rollback->actions->pdata[last->next_entry];
 }
 
-static int leave(const QfsRollback *rollback, QfsStep *step, const CliFile *old,
+static int leave(const QfsRollback *rollback, QfsAction *action, const CliFile *old,
                  const CliFile *live) {
-  if (step->reuses) { /* The directory may belong to another user. */
+  if (action->reuses) { /* The directory may belong to another user. */
     set_mtime(old, live);
     return 0;
   }
-  if (!first_step_of(rollback, step)->was_as_open && !qfs_directory_admits_no_more(old, live) &&
-      holds_other_files(rollback, step, live))
+  if (!first_action_of(rollback, action)->was_as_open && !qfs_directory_admits_no_more(old, live) &&
+      holds_other_files(rollback, action, live))
     return QFS_EHOLDS;
   return restore_attributes(old, live);
 }
 
 /* Returns a public directory that was not finished to its owner, who gains nothing that others lack. It may
  * be at either of its paths. */
-static void give_back(const QfsRollback *rollback, QfsStep *last) {
-  const QfsStep *first = first_step_of(rollback, last);
+static void give_back(const QfsRollback *rollback, QfsAction *last) {
+  const QfsAction *first = first_action_of(rollback, last);
   const char *const keys[] = {first->key, first->live_key};
   for (gsize i = 0; i < G_N_ELEMENTS(keys) && first->borrowed.ino != 0; i++) {
     g_auto(CliFile) live = cli_file_find(rollback->live, keys[i]);
@@ -357,16 +358,16 @@ gboolean qfs_rollback_may_reuse(const CliFile *old, const CliFile *live) {
 }
 
 /* Returns 0 if `live` is the `planned` file, and can still take the place of `old`. */
-static int check_reusable(const QfsStep *step, const CliFile *old, const CliFile *live,
-                          const QfsStepFile *planned) {
+static int check_reusable(const QfsAction *action, const CliFile *old, const CliFile *live,
+                          const QfsActionFile *planned) {
   const int error = check_identity(live, planned->ino, planned->uid);
   if (error != 0)
     return error;
-  if (step->moves_as_is ? live->st.st_nlink > planned->links : !qfs_rollback_may_reuse(old, live))
+  if (action->moves_as_is ? live->st.st_nlink > planned->links : !qfs_rollback_may_reuse(old, live))
     return EAGAIN;
   return qfs_same_time(live->st.st_ctim, planned->ctime) ||
                  cli_file_compare(old, live) <=
-                     (step->moves_as_is ? QFS_NOTHING_DIFFERS : QFS_ATTRIBUTES_DIFFER)
+                     (action->moves_as_is ? QFS_NOTHING_DIFFERS : QFS_ATTRIBUTES_DIFFER)
              ? 0
              : EAGAIN;
 }
@@ -386,19 +387,20 @@ static int move_planned(const Slot *from, const Slot *to, guint flags, guint64 i
   return EAGAIN;
 }
 
-static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const CliFile *old,
+static int reuse_file(const QfsRollback *rollback, const QfsAction *action, const CliFile *old,
                       const Slot *slot, const CliFile *live) {
-  g_auto(Slot) from = open_slot(rollback, step->from != NULL ? step->from : step->key);
+  g_auto(Slot) from = open_slot(rollback, action->from != NULL ? action->from : action->key);
   g_auto(CliFile) file = find_in(&from);
-  const QfsStepFile *planned =
-      step->rename_source != NULL ? &step->rename_source->live : &step->live;
-  int error = check_reusable(step, old, &file, planned);
-  if (error != 0 || step->from == NULL)
-    return error != 0 || step->moves_as_is ? error : restore_attributes(old, &file);
+  const QfsActionFile *planned =
+      action->rename_source != NULL ? &action->rename_source->live : &action->live;
+  int error = check_reusable(action, old, &file, planned);
+  if (error != 0 || action->from == NULL)
+    return error != 0 || action->moves_as_is ? error : restore_attributes(old, &file);
   /* The present permissions must not apply at the old path, nor the old ones at the present path. */
-  const gboolean closes = !step->moves_as_is && !cli_file_has_same_access(old, &file);
-  const gboolean swaps = step->rename_source->rename_source == step && step->rename_out == NULL;
-  if (swaps && from.known != slot->known && !step->rename_source->moves_as_is &&
+  const gboolean closes = !action->moves_as_is && !cli_file_has_same_access(old, &file);
+  const gboolean swaps =
+      action->rename_source->rename_source == action && action->rename_out == NULL;
+  if (swaps && from.known != slot->known && !action->rename_source->moves_as_is &&
       (error = close_to_others(live)) != 0)
     return error;
   if (closes && (error = close_to_others(&file)) != 0)
@@ -410,31 +412,31 @@ static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const Cl
                        planned->ino);
   if (error != 0 && closes)
     set_mode(&file, file.st.st_mode);
-  return error != 0 || step->moves_as_is ? error
-         : fstat(file.fd, &file.st) != 0 ? errno
-                                         : restore_attributes(old, &file);
+  return error != 0 || action->moves_as_is ? error
+         : fstat(file.fd, &file.st) != 0   ? errno
+                                           : restore_attributes(old, &file);
 }
 
 /* Parks a file, or renames a directory. */
-static int move_step(const QfsRollback *rollback, const QfsStep *step, const Slot *to) {
-  g_auto(Slot) from = open_slot(rollback, step->from);
+static int move_action(const QfsRollback *rollback, const QfsAction *action, const Slot *to) {
+  g_auto(Slot) from = open_slot(rollback, action->from);
   g_auto(CliFile) file = find_in(&from);
-  int error = check_identity(&file, step->live.ino, step->live.uid);
+  int error = check_identity(&file, action->live.ino, action->live.uid);
   /* It may still hold newer data, and its present directory may be all that protects that. A file with
    * other names must keep its mode. */
-  if (error == 0 && from.known != to->known && (step->is_directory || file.st.st_nlink == 1))
-    error = step->is_directory ? take_over(&file) : close_to_others(&file);
-  if (from.known != to->known && step->is_directory) {
-    step->entry->has_narrowed = TRUE;
-    step->entry->was_as_open = FALSE;
+  if (error == 0 && from.known != to->known && (action->is_directory || file.st.st_nlink == 1))
+    error = action->is_directory ? take_over(&file) : close_to_others(&file);
+  if (from.known != to->known && action->is_directory) {
+    action->entry->has_narrowed = TRUE;
+    action->entry->was_as_open = FALSE;
   }
-  return error != 0 ? error : move_planned(&from, to, RENAME_NOREPLACE, step->live.ino);
+  return error != 0 ? error : move_planned(&from, to, RENAME_NOREPLACE, action->live.ino);
 }
 
 /* ---- Copying a file ---- */
 
 /* Gives the file at `key`, which must be the `expected` one, the further `name` in `dir`. */
-static int link_to(const QfsRollback *rollback, const char *key, const QfsStepFile *expected,
+static int link_to(const QfsRollback *rollback, const char *key, const QfsActionFile *expected,
                    int dir, const char *name) {
   g_auto(Slot) slot = open_slot(rollback, key);
   g_auto(CliFile) file = find_in(&slot);
@@ -443,33 +445,35 @@ static int link_to(const QfsRollback *rollback, const char *key, const QfsStepFi
   return error != 0 ? error : error_of(linkat(AT_FDCWD, path, dir, name, AT_SYMLINK_FOLLOW));
 }
 
-/* Creates the file of `step` as `name` in the directory of `slot`. */
-static int make(const QfsRollback *rollback, QfsStep *step, const Slot *slot, const char *name) {
-  if (step->link_source != NULL)
-    return link_to(rollback, step->link_source->key, &step->link_source->live, slot->dir, name);
-  const QfsStep *first =
-      step->old.is_linked ? g_hash_table_lookup(rollback->copies, &step->old.ino) : NULL;
+/* Creates the file of `action` as `name` in the directory of `slot`. */
+static int make(const QfsRollback *rollback, QfsAction *action, const Slot *slot,
+                const char *name) {
+  if (action->link_source != NULL)
+    return link_to(rollback, action->link_source->key, &action->link_source->live, slot->dir, name);
+  const QfsAction *first =
+      action->old.is_linked ? g_hash_table_lookup(rollback->copies, &action->old.ino) : NULL;
   if (first != NULL)
     return link_to(rollback, first->key, &first->made, slot->dir, name);
-  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->key);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, action->key);
   const QfsFileCopy copy = {.from = &old,
                             .to = slot->dir,
                             .name = name,
                             .inherits_nothing = slot->known->inherits_nothing,
                             .is_private = slot->known->is_private,
-                            .deadline_ms = step->deadline_ms};
+                            .deadline_ms = action->deadline_ms};
   struct stat made = {0};
   const int error =
-      old.error != 0 ? old.error
-                     : qfs_copy_file(&copy, step->old.is_linked || step->is_sidecar ? &made : NULL);
-  step->made = (QfsStepFile){.ino = made.st_ino, .uid = made.st_uid};
+      old.error != 0
+          ? old.error
+          : qfs_copy_file(&copy, action->old.is_linked || action->is_sidecar ? &made : NULL);
+  action->made = (QfsActionFile){.ino = made.st_ino, .uid = made.st_uid};
   return error;
 }
 
-/* Publishes the `drafts` of the sidecars of `step`, and then its own `draft`. Everything was copied
+/* Publishes the `drafts` of the sidecars of `action`, and then its own `draft`. Everything was copied
  * beforehand, so only these renames lie between the check for another database and the result. If one
  * has appeared all the same, the sidecars are taken back. */
-static int publish_with_sidecars(QfsStep *const *sidecars, guint count, char *const *drafts,
+static int publish_with_sidecars(QfsAction *const *sidecars, guint count, char *const *drafts,
                                  const Slot *slot, const char *draft) {
   int error = 0;
   guint published = 0; /* One bit for each sidecar. */
@@ -497,13 +501,13 @@ static int publish_with_sidecars(QfsStep *const *sidecars, guint count, char *co
 }
 
 /* Gives the complete file `draft` its name, after those of its sidecars, if it has any. */
-static int publish(const QfsRollback *rollback, const QfsStep *step, const Slot *slot,
+static int publish(const QfsRollback *rollback, const QfsAction *action, const Slot *slot,
                    const char *draft) {
-  QfsStep *const *sidecars = (QfsStep **)rollback->steps->pdata + step->index + 1;
+  QfsAction *const *sidecars = (QfsAction **)rollback->actions->pdata + action->index + 1;
   char *drafts[QFS_SIDECARS];
   guint count = 0;
   int error = 0;
-  for (; count < step->sidecars && error == 0; count++) {
+  for (; count < action->sidecars && error == 0; count++) {
     drafts[count] = qfs_draft_name();
     finish(sidecars[count], make(rollback, sidecars[count], slot, drafts[count]));
     error = qfs_is_copied(sidecars[count]->error) ? 0 : QFS_ESIDECAR;
@@ -520,102 +524,103 @@ static int publish(const QfsRollback *rollback, const QfsStep *step, const Slot 
   return error;
 }
 
-static int copy_file(const QfsRollback *rollback, QfsStep *step, const Slot *slot,
+static int copy_file(const QfsRollback *rollback, QfsAction *action, const Slot *slot,
                      gboolean replaces) {
-  const gboolean needs_draft = slot->known->draft == NULL || step->sidecars > 0;
+  const gboolean needs_draft = slot->known->draft == NULL || action->sidecars > 0;
   g_autofree char *name = needs_draft ? qfs_draft_name() : g_strdup(slot->name);
-  const int made = make(rollback, step, slot, name);
+  const int made = make(rollback, action, slot, name);
   if (!qfs_is_copied(made))
     return made;
-  int error = check_database(rollback, step, slot);
+  int error = check_database(rollback, action, slot);
   if (error == 0 && needs_draft)
     error = replaces ? error_of(renameat(slot->dir, name, slot->dir, slot->name))
-                     : publish(rollback, step, slot, name);
+                     : publish(rollback, action, slot, name);
   if (error != 0)
     unlinkat(slot->dir, name, 0);
-  else if (step->old.is_linked && step->made.ino != 0)
-    g_hash_table_insert(rollback->copies, &step->old.ino, step);
+  else if (action->old.is_linked && action->made.ino != 0)
+    g_hash_table_insert(rollback->copies, &action->old.ino, action);
   return error != 0 ? error : made;
 }
 
-/* ---- Applying a step ---- */
+/* ---- Applying an action ---- */
 
-/* Checks that the file at the step's path may be discarded. */
-static int check_discarding(const QfsRollback *rollback, const QfsStep *step, const CliFile *live,
-                            int backup) {
-  if (check_identity(live, step->live.ino, step->live.uid) != 0)
+/* Checks that the file at the action's path may be discarded. */
+static int check_discarding(const QfsRollback *rollback, const QfsAction *action,
+                            const CliFile *live, int backup) {
+  if (check_identity(live, action->live.ino, action->live.uid) != 0)
     return EAGAIN;
-  if (step->deadline_ms == 0 && !qfs_same_time(live->st.st_ctim, step->live.ctime) &&
+  if (action->deadline_ms == 0 && !qfs_same_time(live->st.st_ctim, action->live.ctime) &&
       cli_file_deadline(live) != 0)
     return ETIME;
   /* The revision that undoes the rollback is later than the plan, so it has a file that is unchanged since. */
-  if (rollback->saved_live != NULL && qfs_same_time(live->st.st_ctim, step->live.ctime))
+  if (rollback->saved_live != NULL && qfs_same_time(live->st.st_ctim, action->live.ctime))
     return 0;
   g_auto(CliFile) saved = rollback->saved_live != NULL
-                              ? qfs_rollback_find_saved(rollback->saved_live, step->live_key)
-                              : cli_file_find(backup, step->live_key);
+                              ? qfs_rollback_find_saved(rollback->saved_live, action->live_key)
+                              : cli_file_find(backup, action->live_key);
   return saved.error == 0 && cli_file_compare(&saved, live) != QFS_CONTENT_DIFFERS ? 0 : EAGAIN;
 }
 
-static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
-  const char *key = step->kind == QFS_STEP_ENTER ? step->live_key : step->key;
+static int perform(QfsRollback *rollback, QfsAction *action, int backup) {
+  const char *key = action->kind == QFS_ACTION_ENTER ? action->live_key : action->key;
   g_auto(Slot) slot = open_slot(rollback, key);
   QfsKnownDirectory *own = g_hash_table_lookup(rollback->directories, key);
-  if (step->kind == QFS_STEP_LEAVE && own != NULL && own->draft != NULL)
-    return leave_draft(rollback, step, &slot, own);
+  if (action->kind == QFS_ACTION_LEAVE && own != NULL && own->draft != NULL)
+    return leave_draft(rollback, action, &slot, own);
   if (slot.error != 0)
     return slot.error;
-  if (step->kind == QFS_STEP_PARK || (step->kind == QFS_STEP_RENAME && step->is_directory))
-    return move_step(rollback, step, &slot);
-  if (step->kind == QFS_STEP_ADD && step->is_directory)
-    return add_directory(rollback, step, &slot);
-  if (rollback->only_adds && !step->is_directory)
-    return copy_file(rollback, step, &slot, FALSE);
-  if (check_database(rollback, step, &slot) != 0)
+  if (action->kind == QFS_ACTION_PARK ||
+      (action->kind == QFS_ACTION_RENAME && action->is_directory))
+    return move_action(rollback, action, &slot);
+  if (action->kind == QFS_ACTION_ADD && action->is_directory)
+    return add_directory(rollback, action, &slot);
+  if (rollback->only_adds && !action->is_directory)
+    return copy_file(rollback, action, &slot, FALSE);
+  if (check_database(rollback, action, &slot) != 0)
     return EAGAIN;
   g_auto(CliFile) live = find_in(&slot);
-  const gboolean removes = step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_DROP;
+  const gboolean removes = action->kind == QFS_ACTION_REMOVE || action->kind == QFS_ACTION_DROP;
   if (removes && live.error == ENOENT)
     return 0;
-  const gboolean discards = live.error != ENOENT && (!step->reuses || step->from != NULL);
-  const int error = step->is_directory ? check_directory(rollback, key, &live)
-                    : !discards        ? 0
-                    : live.error != 0  ? live.error
-                                       : check_discarding(rollback, step, &live, backup);
+  const gboolean discards = live.error != ENOENT && (!action->reuses || action->from != NULL);
+  const int error = action->is_directory ? check_directory(rollback, key, &live)
+                    : !discards          ? 0
+                    : live.error != 0    ? live.error
+                                         : check_discarding(rollback, action, &live, backup);
   if (error != 0)
     return error;
   if (removes)
-    return error_of(unlinkat(slot.dir, slot.name, step->is_directory ? AT_REMOVEDIR : 0));
-  if (step->kind == QFS_STEP_ENTER)
-    return enter(rollback, step, &live);
-  if (!step->is_directory && !step->reuses)
-    return copy_file(rollback, step, &slot, discards);
-  g_auto(CliFile) old = qfs_rollback_find_old(rollback, step->key);
-  return old.error != 0       ? old.error
-         : step->is_directory ? leave(rollback, step, &old, &live)
-                              : reuse_file(rollback, step, &old, &slot, &live);
+    return error_of(unlinkat(slot.dir, slot.name, action->is_directory ? AT_REMOVEDIR : 0));
+  if (action->kind == QFS_ACTION_ENTER)
+    return enter(rollback, action, &live);
+  if (!action->is_directory && !action->reuses)
+    return copy_file(rollback, action, &slot, discards);
+  g_auto(CliFile) old = qfs_rollback_find_old(rollback, action->key);
+  return old.error != 0         ? old.error
+         : action->is_directory ? leave(rollback, action, &old, &live)
+                                : reuse_file(rollback, action, &old, &slot, &live);
 }
 
 /* A directory is entered where it is, before anything moves. */
-static gboolean may_run(const QfsStep *step, gboolean has_failed) {
-  const QfsStep *const needed[] = {step->entry,      step->parent,  step->blocker,
-                                   step->rename_out, step->parking, step->link_source};
-  for (gsize i = 0; i < (step->kind == QFS_STEP_ENTER ? 1 : G_N_ELEMENTS(needed)); i++)
-    if (needed[i] != NULL && needed[i]->state != QFS_STEP_DONE)
+static gboolean may_run(const QfsAction *action, gboolean has_failed) {
+  const QfsAction *const needed[] = {action->entry,      action->parent,  action->blocker,
+                                     action->rename_out, action->parking, action->link_source};
+  for (gsize i = 0; i < (action->kind == QFS_ACTION_ENTER ? 1 : G_N_ELEMENTS(needed)); i++)
+    if (needed[i] != NULL && needed[i]->state != QFS_ACTION_DONE)
       return FALSE;
-  const gboolean removes =
-      step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_PARK || step->kind == QFS_STEP_DROP;
-  return !(removes && has_failed) && !step->is_sidecar && step->error == ECANCELED;
+  const gboolean removes = action->kind == QFS_ACTION_REMOVE || action->kind == QFS_ACTION_PARK ||
+                           action->kind == QFS_ACTION_DROP;
+  return !(removes && has_failed) && !action->is_sidecar && action->error == ECANCELED;
 }
 
 /* ---- Changing the files of a database together ---- */
 
 typedef struct {
-  QfsStep *step;
+  QfsAction *action;
   const char *from, *to;
 } Rename;
 
-/* Makes all the renames in `dir`. If one fails, sets the error of its step and undoes the others. */
+/* Makes all the renames in `dir`. If one fails, sets the error of its action and undoes the others. */
 static gboolean rename_all(int dir, const Rename *renames, guint count) {
   guint done = 0;
   while (done < count &&
@@ -623,7 +628,7 @@ static gboolean rename_all(int dir, const Rename *renames, guint count) {
     done++;
   if (done == count)
     return TRUE;
-  renames[done].step->error = errno;
+  renames[done].action->error = errno;
   while (done-- > 0)
     renameat2(dir, renames[done].to, dir, renames[done].from, RENAME_NOREPLACE);
   return FALSE;
@@ -631,9 +636,9 @@ static gboolean rename_all(int dir, const Rename *renames, guint count) {
 
 /* Everything is copied and checked first. The database then leaves its name before its sidecars and returns
  * after them, so that not even a crash puts it next to those of another time. */
-static void replace_database(const QfsRollback *rollback, QfsStep *leader, int backup) {
+static void replace_database(const QfsRollback *rollback, QfsAction *leader, int backup) {
   struct {
-    QfsStep *step;
+    QfsAction *action;
     char *draft, *aside; /* The temporary names of the old and of the present file, or NULL. */
     int error;
   } files[1 + QFS_SIDECARS] = {0};
@@ -641,23 +646,23 @@ static void replace_database(const QfsRollback *rollback, QfsStep *leader, int b
   guint count = 0, moves = 0;
   g_auto(Slot) slot = open_slot(rollback, leader->key);
   gboolean ok = TRUE;
-  for (QfsStep *step = leader; ok && step != NULL; step = step->follower, count++) {
-    files[count].step = step;
+  for (QfsAction *action = leader; ok && action != NULL; action = action->follower, count++) {
+    files[count].action = action;
     files[count].error = slot.error;
-    if (slot.error == 0 && step->kind != QFS_STEP_REMOVE)
-      files[count].error = make(rollback, step, &slot, files[count].draft = qfs_draft_name());
+    if (slot.error == 0 && action->kind != QFS_ACTION_REMOVE)
+      files[count].error = make(rollback, action, &slot, files[count].draft = qfs_draft_name());
     ok = qfs_is_copied(files[count].error);
   }
   for (guint i = 0; ok && i < count; i++) {
-    const char *name = cli_name_of(files[i].step->key);
+    const char *name = cli_name_of(files[i].action->key);
     g_auto(CliFile) live = cli_file_in(slot.dir, name);
     if (live.error == ENOENT)
       continue;
     const int error =
-        live.error != 0 ? live.error : check_discarding(rollback, files[i].step, &live, backup);
+        live.error != 0 ? live.error : check_discarding(rollback, files[i].action, &live, backup);
     if (!(ok = error == 0))
       files[i].error = error;
-    renames[moves++] = (Rename){files[i].step, name, files[i].aside = qfs_draft_name()};
+    renames[moves++] = (Rename){files[i].action, name, files[i].aside = qfs_draft_name()};
   }
   if (ok && check_database(rollback, leader, &slot) != 0) {
     files[0].error = EAGAIN;
@@ -665,25 +670,26 @@ static void replace_database(const QfsRollback *rollback, QfsStep *leader, int b
   }
   for (guint i = count; i-- > 0;)
     if (files[i].draft != NULL)
-      renames[moves++] = (Rename){files[i].step, files[i].draft, cli_name_of(files[i].step->key)};
+      renames[moves++] =
+          (Rename){files[i].action, files[i].draft, cli_name_of(files[i].action->key)};
   ok = ok && rename_all(slot.dir, renames, moves);
   for (guint i = 0; i < count; i++) {
-    QfsStep *step = files[i].step;
+    QfsAction *action = files[i].action;
     g_autofree char *draft = files[i].draft, *aside = files[i].aside;
     const char *unused = ok ? aside : draft;
     if (ok || !qfs_is_copied(files[i].error))
-      finish(step, files[i].error);
+      finish(action, files[i].error);
     if (unused != NULL && unlinkat(slot.dir, unused, 0) != 0 && ok)
-      step->error = errno;
-    if (ok && step->old.is_linked && step->made.ino != 0)
-      g_hash_table_insert(rollback->copies, &step->old.ino, step);
+      action->error = errno;
+    if (ok && action->old.is_linked && action->made.ino != 0)
+      g_hash_table_insert(rollback->copies, &action->old.ino, action);
   }
 }
 
 /* A sidecar that is in the way of the old database is removed even after a failure. */
-static gboolean may_all_run(const QfsStep *leader, gboolean has_failed) {
-  for (const QfsStep *step = leader; step != NULL; step = step->follower)
-    if (!may_run(step, has_failed && step == leader))
+static gboolean may_all_run(const QfsAction *leader, gboolean has_failed) {
+  for (const QfsAction *action = leader; action != NULL; action = action->follower)
+    if (!may_run(action, has_failed && action == leader))
       return FALSE;
   return TRUE;
 }
@@ -700,7 +706,7 @@ typedef struct {
 } Pool;
 
 typedef struct {
-  QfsStep *step;
+  QfsAction *action;
   Slot slot;
 } Job;
 
@@ -708,7 +714,7 @@ static void do_job(gpointer data, gpointer user_data) {
   g_autofree Job *job = data;
   Pool *pool = user_data;
   if (cli_stopped_by == 0)
-    finish(job->step, copy_file(pool->rollback, job->step, &job->slot, FALSE));
+    finish(job->action, copy_file(pool->rollback, job->action, &job->slot, FALSE));
   slot_clear(&job->slot);
   g_mutex_lock(&pool->lock);
   if (--pool->waiting % (WAITING_MAX / 2) == 0)
@@ -725,19 +731,19 @@ static void await_jobs(Pool *pool, guint count, guint added) {
   g_mutex_unlock(&pool->lock);
 }
 
-static void copy_later(Pool *pool, QfsStep *step) {
-  g_autofree char *path = directory_of(step->key);
+static void copy_later(Pool *pool, QfsAction *action) {
+  g_autofree char *path = directory_of(action->key);
   if (pool->slot.dir < 0 ||
       pool->slot.known != g_hash_table_lookup(pool->rollback->directories, path)) {
     slot_clear(&pool->slot);
-    pool->slot = open_slot(pool->rollback, step->key);
+    pool->slot = open_slot(pool->rollback, action->key);
   }
   const int dir = pool->slot.error == 0 ? fcntl(pool->slot.dir, F_DUPFD_CLOEXEC, 0) : -1;
   if (dir < 0) {
-    finish(step, pool->slot.error != 0 ? pool->slot.error : errno);
+    finish(action, pool->slot.error != 0 ? pool->slot.error : errno);
     return;
   }
-  const Job job = {step, {dir, pool->slot.known, cli_name_of(step->key), 0}};
+  const Job job = {action, {dir, pool->slot.known, cli_name_of(action->key), 0}};
   await_jobs(pool, WAITING_MAX - 1, 1);
   g_thread_pool_push(pool->threads, g_memdup2(&job, sizeof job), NULL);
 }
@@ -751,34 +757,36 @@ void qfs_rollback_apply(QfsRollback *rollback, int backup) {
   umask(0);
   cli_stop_at_signals();
   for (guint i = 0; i < rollback->order->len; i++) {
-    QfsStep *step = rollback->order->pdata[i];
-    /* A new or narrowed directory excludes users until it gets its attributes, so those steps always run. */
-    const gboolean reopens =
-        step->kind == QFS_STEP_LEAVE || (step->kind == QFS_STEP_CHANGE && step->is_directory &&
-                                         first_step_of(rollback, step)->has_narrowed);
+    QfsAction *action = rollback->order->pdata[i];
+    /* A new or narrowed directory excludes users until it gets its attributes, so those actions always run. */
+    const gboolean reopens = action->kind == QFS_ACTION_LEAVE ||
+                             (action->kind == QFS_ACTION_CHANGE && action->is_directory &&
+                              first_action_of(rollback, action)->has_narrowed);
     if (((is_full || cli_stopped_by != 0) && !reopens) ||
-        (step->leader != NULL && step->leader != step) || !may_all_run(step, has_failed))
+        (action->leader != NULL && action->leader != action) || !may_all_run(action, has_failed))
       continue;
     cli_progress_set(i, rollback->order->len);
-    if (rollback->only_adds && !step->is_directory && !step->old.is_linked && step->sidecars == 0) {
-      copy_later(&pool, step);
+    if (rollback->only_adds && !action->is_directory && !action->old.is_linked &&
+        action->sidecars == 0) {
+      copy_later(&pool, action);
       continue;
     }
-    if (step->kind == QFS_STEP_LEAVE)
+    if (action->kind == QFS_ACTION_LEAVE)
       await_jobs(&pool, 0, 0);
-    if (step->leader != NULL)
-      replace_database(rollback, step, backup);
+    if (action->leader != NULL)
+      replace_database(rollback, action, backup);
     else
-      finish(step, step->kind != QFS_STEP_KEEP ? perform(rollback, step, backup) : 0);
-    for (; step != NULL; step = step->follower) {
-      has_failed |= step->error != 0;
-      is_full |= step->error == ENOSPC && !rollback->only_adds;
+      finish(action, action->kind != QFS_ACTION_KEEP ? perform(rollback, action, backup) : 0);
+    for (; action != NULL; action = action->follower) {
+      has_failed |= action->error != 0;
+      is_full |= action->error == ENOSPC && !rollback->only_adds;
     }
   }
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    QfsStep *step = rollback->steps->pdata[i];
-    if (step->kind == QFS_STEP_CHANGE && step->is_directory && step->state != QFS_STEP_DONE)
-      give_back(rollback, step);
+  for (guint i = 0; i < rollback->actions->len; i++) {
+    QfsAction *action = rollback->actions->pdata[i];
+    if (action->kind == QFS_ACTION_CHANGE && action->is_directory &&
+        action->state != QFS_ACTION_DONE)
+      give_back(rollback, action);
   }
   g_thread_pool_free(pool.threads, FALSE, TRUE);
   slot_clear(&pool.slot);

@@ -1,4 +1,4 @@
-/* plan.c - finds the steps of a rollback. See rollback.h.
+/* plan.c - finds the actions of a rollback. See rollback.h.
  *
  * The trees are first compared path by path. A file is recognized in both by its identity, so a
  * missing file whose namesake lies elsewhere is renamed. If that holds for a directory, and all that
@@ -33,7 +33,7 @@ typedef struct {
   /* The identities of the files that cannot return to their old paths, because the plan leaves those
    * paths alone. If such a file now has another name, it must stay there, or it would be lost. */
   GHashTable *stranded;
-  GHashTable *links; /* Maps a QfsRestoreNode.link to a GPtrArray of one step for each version. */
+  GHashTable *links; /* Maps a QfsRestoreNode.link to a GPtrArray of one action for each version. */
   Shortcut *shortcut;
 } Planner;
 
@@ -42,7 +42,7 @@ typedef struct {
   const char *key, *live_key;
   CliFile old, live;
   char **rest; /* The names from here to the path that is rolled back; NULL-terminated. */
-  QfsStep *parent, *entry, *blocker;
+  QfsAction *parent, *entry, *blocker;
   gsize contested;
   gboolean is_exposed; /* The result of qfs_directory_exposes for the parent. */
   /* qfs_directory_was_opened holds for a directory above, and none below that hides this path. */
@@ -57,21 +57,21 @@ static gboolean is_directory(const CliFile *version) {
   return version->error == 0 && S_ISDIR(version->st.st_mode);
 }
 
-static void step_free(gpointer data) {
-  QfsStep *step = data;
-  g_free(step->key);
-  g_free(step->live_key);
-  g_free(step->from);
-  g_free(step->database);
-  g_clear_pointer(&step->held, g_ptr_array_unref);
-  g_free(step);
+static void action_free(gpointer data) {
+  QfsAction *action = data;
+  g_free(action->key);
+  g_free(action->live_key);
+  g_free(action->from);
+  g_free(action->database);
+  g_clear_pointer(&action->held, g_ptr_array_unref);
+  g_free(action);
 }
 
-static QfsStepFile remember(const CliFile *version) {
+static QfsActionFile remember(const CliFile *version) {
   const struct stat *st = &version->st;
   if (version->error != 0)
-    return (QfsStepFile){0};
-  return (QfsStepFile){
+    return (QfsActionFile){0};
+  return (QfsActionFile){
       .ino = st->st_ino,
       .uid = st->st_uid,
       .file = cli_file_identity(version).file,
@@ -82,14 +82,14 @@ static QfsStepFile remember(const CliFile *version) {
       .is_linked = !S_ISDIR(st->st_mode) && st->st_nlink > 1};
 }
 
-static QfsStep *add_step(const Planner *planner, QfsStepKind kind, const Place *place) {
-  QfsStep *step = qfs_rollback_add_step(planner->rollback, kind, place->key, place->live_key);
-  step->is_directory = is_directory(&place->old) || is_directory(&place->live);
-  step->contested = place->contested;
-  step->parent = place->parent;
-  step->entry = place->entry;
-  step->blocker = place->blocker;
-  return step;
+static QfsAction *add_action(const Planner *planner, QfsActionKind kind, const Place *place) {
+  QfsAction *action = qfs_rollback_add_action(planner->rollback, kind, place->key, place->live_key);
+  action->is_directory = is_directory(&place->old) || is_directory(&place->live);
+  action->contested = place->contested;
+  action->parent = place->parent;
+  action->entry = place->entry;
+  action->blocker = place->blocker;
+  return action;
 }
 
 static void known_directory_free(gpointer data) {
@@ -154,20 +154,20 @@ CliFile qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
 }
 
 /* The names of a hard-linked file have separate entries in the trash, and the file may have changed
- * between their deletions. Returns a number that `step` shares only with the steps of equal versions. */
-static guint64 identify_version(const Planner *planner, QfsStep *step, const CliFile *old) {
-  const guint64 *link = &node_at(planner->rollback, step->key)->link;
+ * between their deletions. Returns a number that `action` shares only with the actions of equal versions. */
+static guint64 identify_version(const Planner *planner, QfsAction *action, const CliFile *old) {
+  const guint64 *link = &node_at(planner->rollback, action->key)->link;
   GPtrArray *versions = g_hash_table_lookup(planner->links, link);
   if (versions == NULL)
     g_hash_table_insert(planner->links, (gpointer)link, versions = g_ptr_array_new());
   for (guint i = versions->len; i-- > 0;) {
-    const QfsStep *first = versions->pdata[i];
+    const QfsAction *first = versions->pdata[i];
     g_auto(CliFile) other = qfs_rollback_find_old(planner->rollback, first->key);
     if (other.error == 0 && cli_file_compare(old, &other) == QFS_NOTHING_DIFFERS)
       return first->old.ino;
   }
-  g_ptr_array_add(versions, step);
-  return G_MAXUINT64 - step->index;
+  g_ptr_array_add(versions, action);
+  return G_MAXUINT64 - action->index;
 }
 
 static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
@@ -230,10 +230,10 @@ static void count_listed(const Planner *planner, guint n) {
 /* Returns TRUE if the plan must be made again from all names, because it involves a hard link. The other
  * names of that file may be unchanged, but have to be linked again. */
 static gboolean give_up_shortcut(const Planner *planner) {
-  const GPtrArray *steps = planner->rollback->steps;
-  for (guint i = 0; planner->shortcut->touched != NULL && i < steps->len; i++) {
-    const QfsStep *step = steps->pdata[i];
-    if (step->old.is_linked || step->live.is_linked) {
+  const GPtrArray *actions = planner->rollback->actions;
+  for (guint i = 0; planner->shortcut->touched != NULL && i < actions->len; i++) {
+    const QfsAction *action = actions->pdata[i];
+    if (action->old.is_linked || action->live.is_linked) {
       g_clear_pointer(&planner->shortcut->touched, qfs_touched_free);
       return TRUE;
     }
@@ -243,9 +243,10 @@ static gboolean give_up_shortcut(const Planner *planner) {
 
 /* ---- The files of SQLite ---- */
 
-/* Plans the sidecars of a file whose directory is not rolled back as a whole. They follow `step` if that
- * adds the file, and must be in place already if `step` is NULL. */
-G_NO_INLINE static int plan_sidecars(const Planner *planner, const Place *place, QfsStep *step) {
+/* Plans the sidecars of a file whose directory is not rolled back as a whole. They follow `action` if that
+ * adds the file, and must be in place already if `action` is NULL. */
+G_NO_INLINE static int plan_sidecars(const Planner *planner, const Place *place,
+                                     QfsAction *action) {
   QfsRollback *rollback = planner->rollback;
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
     g_autofree char *key = g_strconcat(place->key, qfs_sidecar_suffixes[kind], NULL);
@@ -261,11 +262,11 @@ G_NO_INLINE static int plan_sidecars(const Planner *planner, const Place *place,
                    has_live = live.error != ENOENT && !is_directory(&live);
     if ((!has_old && !has_live) || !(is_selected || cli_file_is_database(&place->old)))
       continue;
-    if (!has_live && step != NULL) {
-      QfsStep *sidecar = qfs_rollback_add_step(rollback, QFS_STEP_ADD, key, key);
+    if (!has_live && action != NULL) {
+      QfsAction *sidecar = qfs_rollback_add_action(rollback, QFS_ACTION_ADD, key, key);
       sidecar->is_sidecar = TRUE;
       sidecar->old.bytes = remember(&old).bytes;
-      step->sidecars++;
+      action->sidecars++;
     } else if (kind != QFS_SIDECAR_SHM && /* SQLite rebuilds the index. */
                (old.error != 0 || live.error != 0 ||
                 cli_file_compare(&old, &live) == QFS_CONTENT_DIFFERS)) {
@@ -284,7 +285,7 @@ static char *database_of(const char *key) {
   return NULL;
 }
 
-/* Returns TRUE if a missing file is a sidecar, which only the step of its database may add. */
+/* Returns TRUE if a missing file is a sidecar, which only the action of its database may add. */
 static gboolean withhold(const Planner *planner, const Place *place) {
   g_autofree char *key = strcmp(place->key, planner->top) != 0 ? database_of(place->key) : NULL;
   if (key == NULL)
@@ -294,35 +295,36 @@ static gboolean withhold(const Planner *planner, const Place *place) {
   if (!cli_file_is_database(&old) && !cli_file_is_database(&live))
     return FALSE;
   if (live.error != ENOENT)
-    add_step(planner, QFS_STEP_KEEP, place)->error = QFS_EWITHHELD;
+    add_action(planner, QFS_ACTION_KEEP, place)->error = QFS_EWITHHELD;
   return TRUE;
 }
 
-static gboolean is_of_database(const QfsRollback *rollback, const QfsStep *sidecar) {
+static gboolean is_of_database(const QfsRollback *rollback, const QfsAction *sidecar) {
   g_autofree char *key = database_of(sidecar->key), *live_key = database_of(sidecar->live_key);
   g_auto(CliFile) old = qfs_rollback_find_old(rollback, key),
                   live = cli_file_find(rollback->live, live_key);
   return cli_file_is_database(&old) || cli_file_is_database(&live);
 }
 
-/* Joins the steps that change the data of one database. Its own step sorts before those of its sidecars. */
+/* Joins the actions that change the data of one database. Its own action sorts before those of its sidecars. */
 static void join_databases(const QfsRollback *rollback, const char *top) {
   g_autoptr(GHashTable) last_of = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    QfsStep *step = rollback->steps->pdata[i];
-    if (step->kind < QFS_STEP_ADD || step->is_directory || step->reuses || step->is_sidecar)
+  for (guint i = 0; i < rollback->actions->len; i++) {
+    QfsAction *action = rollback->actions->pdata[i];
+    if (action->kind < QFS_ACTION_ADD || action->is_directory || action->reuses ||
+        action->is_sidecar)
       continue;
-    char *database = database_of(step->key);
-    QfsStep *last = database != NULL ? g_hash_table_lookup(last_of, database) : NULL;
-    /* A directory that is replaced has separate steps for its present and its old files. */
-    if (last != NULL && last->parent == step->parent && is_of_database(rollback, step)) {
-      step->leader = last->leader = last->leader != NULL ? last->leader : last;
-      last->follower = step;
-    } else if (database != NULL && last == NULL && step->contested == 0 &&
-               strcmp(step->key, top) != 0 && is_of_database(rollback, step)) {
-      step->database = g_strdup(database);
+    char *database = database_of(action->key);
+    QfsAction *last = database != NULL ? g_hash_table_lookup(last_of, database) : NULL;
+    /* A directory that is replaced has separate actions for its present and its old files. */
+    if (last != NULL && last->parent == action->parent && is_of_database(rollback, action)) {
+      action->leader = last->leader = last->leader != NULL ? last->leader : last;
+      last->follower = action;
+    } else if (database != NULL && last == NULL && action->contested == 0 &&
+               strcmp(action->key, top) != 0 && is_of_database(rollback, action)) {
+      action->database = g_strdup(database);
     }
-    g_hash_table_insert(last_of, database != NULL ? database : g_strdup(step->key), step);
+    g_hash_table_insert(last_of, database != NULL ? database : g_strdup(action->key), action);
   }
 }
 
@@ -373,11 +375,11 @@ static int plan_entries(const Planner *planner, Place *place) {
 }
 
 static int plan_added_directory(const Planner *planner, Place *place) {
-  place->parent = add_step(planner, QFS_STEP_ADD, place);
+  place->parent = add_action(planner, QFS_ACTION_ADD, place);
   place->parent->old = remember(&place->old);
   place->blocker = NULL;
   const int error = plan_entries(planner, place);
-  add_step(planner, QFS_STEP_LEAVE, place)->next_entry = place->parent->index;
+  add_action(planner, QFS_ACTION_LEAVE, place)->next_entry = place->parent->index;
   return error;
 }
 
@@ -386,42 +388,42 @@ static guint count_spared(const Planner *planner) {
 }
 
 static int plan_removed_directory(const Planner *planner, Place *place) {
-  const guint first = add_step(planner, QFS_STEP_ENTER, place)->index;
+  const guint first = add_action(planner, QFS_ACTION_ENTER, place)->index;
   const guint spared = count_spared(planner);
-  const QfsStepFile live = remember(&place->live);
+  const QfsActionFile live = remember(&place->live);
   const int error = plan_entries(planner, place);
   if (count_spared(planner) == spared) {
-    QfsStep *step = add_step(planner, QFS_STEP_REMOVE, place);
-    step->live = live;
-    step->next_entry = first;
+    QfsAction *action = add_action(planner, QFS_ACTION_REMOVE, place);
+    action->live = live;
+    action->next_entry = first;
   }
   return error;
 }
 
 static int plan_existing_directory(const Planner *planner, Place *place) {
-  GPtrArray *steps = planner->rollback->steps;
+  GPtrArray *actions = planner->rollback->actions;
   const QfsDifference difference = cli_file_compare(&place->old, &place->live);
-  place->entry = add_step(planner, QFS_STEP_ENTER, place);
+  place->entry = add_action(planner, QFS_ACTION_ENTER, place);
   const guint first = place->entry->index;
   if (g_hash_table_contains(planner->renamed, place->key)) {
-    place->parent = add_step(planner, QFS_STEP_RENAME, place);
+    place->parent = add_action(planner, QFS_ACTION_RENAME, place);
     place->parent->live = remember(&place->live);
     place->parent->from = g_strdup(place->live_key);
     place->parent->rename_source = place->parent;
   }
   const int error = plan_entries(planner, place);
-  const gboolean has_steps = steps->len > first + 1;
+  const gboolean has_actions = actions->len > first + 1;
   place->entry = NULL;
   /* A directory's mtime is stored up to a second late. A snapshot waits for that, but a revision does not. */
   const gboolean has_exact_time =
       cli_file_has_times(&place->old) && !planner->rollback->history->is_multihost;
   if (difference > QFS_MTIME_DIFFERS ||
-      (difference == QFS_MTIME_DIFFERS && !has_steps && has_exact_time))
-    add_step(planner, QFS_STEP_CHANGE, place)->next_entry = first;
-  else if (has_steps)
-    add_step(planner, QFS_STEP_LEAVE, place)->next_entry = first;
+      (difference == QFS_MTIME_DIFFERS && !has_actions && has_exact_time))
+    add_action(planner, QFS_ACTION_CHANGE, place)->next_entry = first;
+  else if (has_actions)
+    add_action(planner, QFS_ACTION_LEAVE, place)->next_entry = first;
   else {
-    g_ptr_array_remove_index(steps, first);
+    g_ptr_array_remove_index(actions, first);
     g_hash_table_remove(planner->rollback->directories, place->key);
   }
   return error;
@@ -439,7 +441,7 @@ static gboolean publishes(const Place *place) {
 /* Notes the files that the old tree has at and below a path which is left alone. */
 G_NO_INLINE static int strand(const Planner *planner, const Place *place) {
   QfsRollback *rollback = planner->rollback;
-  const guint first = rollback->steps->len, skipped = rollback->skipped->len;
+  const guint first = rollback->actions->len, skipped = rollback->skipped->len;
   g_autofree Place *addition = g_memdup2(place, sizeof *place);
   addition->old = qfs_rollback_find_old(rollback, place->key);
   addition->live = absent;
@@ -447,12 +449,12 @@ G_NO_INLINE static int strand(const Planner *planner, const Place *place) {
                         ? plan_place(planner, addition)
                         : 0;
   cli_file_clear(&addition->old);
-  for (guint i = first; i < rollback->steps->len; i++) {
-    const QfsStep *step = rollback->steps->pdata[i];
-    if (step->old.file != 0 && !step->is_directory)
-      g_hash_table_add(planner->stranded, g_memdup2(&step->old.file, sizeof step->old.file));
+  for (guint i = first; i < rollback->actions->len; i++) {
+    const QfsAction *action = rollback->actions->pdata[i];
+    if (action->old.file != 0 && !action->is_directory)
+      g_hash_table_add(planner->stranded, g_memdup2(&action->old.file, sizeof action->old.file));
   }
-  g_ptr_array_remove_range(rollback->steps, first, rollback->steps->len - first);
+  g_ptr_array_remove_range(rollback->actions, first, rollback->actions->len - first);
   g_ptr_array_remove_range(rollback->skipped, skipped, rollback->skipped->len - skipped);
   return error;
 }
@@ -465,11 +467,11 @@ static gboolean is_stranded(const Planner *planner, const Place *place) {
          cli_file_identity(&place->old).file != file;
 }
 
-/* Leaves the path alone, and adds it to `paths`. The step keeps the directory from being reported as
+/* Leaves the path alone, and adds it to `paths`. The action keeps the directory from being reported as
  * changed only because a file is missing. */
 static int spare(const Planner *planner, const Place *place, GPtrArray *paths) {
   g_ptr_array_add(paths, g_strdup(place->live_key));
-  add_step(planner, QFS_STEP_KEEP, place)->is_spared = place->live.error == 0;
+  add_action(planner, QFS_ACTION_KEEP, place)->is_spared = place->live.error == 0;
   return place->old.error == 0 ? strand(planner, place) : 0;
 }
 
@@ -497,17 +499,17 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
     return 0;
   if (old->error == 0 && difference > QFS_MTIME_DIFFERS && publishes(place))
     return QFS_EEXPOSED;
-  QfsStep *step = add_step(planner,
-                           difference == QFS_NOTHING_DIFFERS ? QFS_STEP_KEEP
-                           : has_both                        ? QFS_STEP_CHANGE
-                           : old->error == 0                 ? QFS_STEP_ADD
-                                                             : QFS_STEP_REMOVE,
-                           place);
-  step->old = remember(old);
-  step->live = remember(live);
-  step->deadline_ms = old_ms;
-  step->reuses = difference != QFS_CONTENT_DIFFERS && qfs_rollback_may_reuse(old, live);
-  return is_alone && !has_both ? plan_sidecars(planner, place, step) : 0;
+  QfsAction *action = add_action(planner,
+                                 difference == QFS_NOTHING_DIFFERS ? QFS_ACTION_KEEP
+                                 : has_both                        ? QFS_ACTION_CHANGE
+                                 : old->error == 0                 ? QFS_ACTION_ADD
+                                                                   : QFS_ACTION_REMOVE,
+                                 place);
+  action->old = remember(old);
+  action->live = remember(live);
+  action->deadline_ms = old_ms;
+  action->reuses = difference != QFS_CONTENT_DIFFERS && qfs_rollback_may_reuse(old, live);
+  return is_alone && !has_both ? plan_sidecars(planner, place, action) : 0;
 }
 
 /* Plans a path at which at least one tree has a directory as a removal and an addition. */
@@ -534,7 +536,7 @@ G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
     g_ptr_array_add(rollback->blocked, g_strdup(place->key));
     return is_exposing ? QFS_EEXPIRING : strand(planner, place);
   }
-  place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
+  place->blocker = rollback->actions->pdata[rollback->actions->len - 1];
   place->old = qfs_rollback_find_old(rollback, place->key);
   return place->old.error != 0 ? place->old.error : plan_place(planner, place);
 }
@@ -564,7 +566,7 @@ static int plan_missing_entries(const Planner *planner, Place *place) {
                                 qfs_same_time(place->old.st.st_mtim, place->live.st.st_mtim);
   const int error = plan_ancestor(planner, place);
   if (has_old_time && *place->key != '\0')
-    add_step(planner, QFS_STEP_LEAVE, place)->reuses = TRUE;
+    add_action(planner, QFS_ACTION_LEAVE, place)->reuses = TRUE;
   return error;
 }
 
@@ -585,23 +587,25 @@ G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *pl
     return 0;
   const QfsRestoreNode *node = node_at(rollback, place->key);
   const gboolean is_link = node != NULL && node->link != 0;
-  QfsStep *step = add_step(planner, live->error == 0 ? QFS_STEP_KEEP : QFS_STEP_ADD, place);
-  step->old = (QfsStepFile){.ino = is_link ? identify_version(planner, step, old) : old->st.st_ino,
-                            .is_linked = is_link || old->st.st_nlink > 1};
-  step->deadline_ms = deadline_ms;
+  QfsAction *action =
+      add_action(planner, live->error == 0 ? QFS_ACTION_KEEP : QFS_ACTION_ADD, place);
+  action->old =
+      (QfsActionFile){.ino = is_link ? identify_version(planner, action, old) : old->st.st_ino,
+                      .is_linked = is_link || old->st.st_nlink > 1};
+  action->deadline_ms = deadline_ms;
   if (live->error == 0)
-    step->error = EEXIST;
+    action->error = EEXIST;
   /* An earlier run may have restored this name, but not the others. */
-  if (live->error == 0 && step->old.is_linked && !place->is_exposed &&
+  if (live->error == 0 && action->old.is_linked && !place->is_exposed &&
       cli_file_compare(old, live) == QFS_NOTHING_DIFFERS) {
-    step->made = remember(live);
-    g_hash_table_insert(rollback->copies, &step->old.ino, step);
+    action->made = remember(live);
+    g_hash_table_insert(rollback->copies, &action->old.ino, action);
   }
-  /* The sidecars that were selected for an existing file get steps only so that they are reported. */
+  /* The sidecars that were selected for an existing file get actions only so that they are reported. */
   if (live->error != 0 || (node != NULL && node->sidecars != NULL)) {
-    const int error = plan_sidecars(planner, place, step);
+    const int error = plan_sidecars(planner, place, action);
     if (error != 0 && live->error != 0)
-      step->error = error;
+      action->error = error;
   }
   return 0;
 }
@@ -615,7 +619,7 @@ static int plan_missing(const Planner *planner, Place *place) {
   if (is_directory(&place->live))
     return plan_missing_entries(planner, place);
   /* The name is skipped. That is also a failure, because the entries remain missing. */
-  add_step(planner, QFS_STEP_KEEP, place)->error = EEXIST;
+  add_action(planner, QFS_ACTION_KEEP, place)->error = EEXIST;
   return ENOTDIR;
 }
 
@@ -658,8 +662,8 @@ G_NO_INLINE static int look_up(const Planner *planner, const Place *above, Place
   const gboolean is_renamed = g_hash_table_contains(planner->renamed, place->key);
   const gboolean is_vacated =
       !is_renamed && g_hash_table_contains(planner->vacated, place->live_key);
-  if (is_vacated) /* Its parent changes, and so needs steps of its own. */
-    add_step(planner, QFS_STEP_KEEP, place);
+  if (is_vacated) /* Its parent changes, and so needs actions of its own. */
+    add_action(planner, QFS_ACTION_KEEP, place);
   if (above->old.error == 0)
     place->old = qfs_rollback_find_old(rollback, place->key);
   if (is_renamed || (above->live.error == 0 && !is_vacated))
@@ -687,7 +691,7 @@ static int plan_name(const Planner *planner, const Place *above, const char *nam
   cli_file_clear(&place->old);
   cli_file_clear(&place->live);
   if (error != 0 && planner->rollback->only_adds) {
-    add_step(planner, QFS_STEP_KEEP, place)->error = error;
+    add_action(planner, QFS_ACTION_KEEP, place)->error = error;
     return 0;
   }
   if (error != 0 && planner->rollback->failed_key == NULL)
@@ -703,7 +707,7 @@ static int compare_trees(const Planner *planner) {
   do { /* A stranded file may lie at a path that has been planned already. */
     stranded = g_hash_table_size(planner->stranded);
     g_hash_table_remove_all(planner->links);
-    g_ptr_array_set_size(rollback->steps, 0);
+    g_ptr_array_set_size(rollback->actions, 0);
     g_ptr_array_set_size(rollback->skipped, 0);
     g_ptr_array_set_size(rollback->kept, 0);
     g_ptr_array_set_size(rollback->blocked, 0);
@@ -711,14 +715,14 @@ static int compare_trees(const Planner *planner) {
   } while (error == 0 &&
            (give_up_shortcut(planner) || g_hash_table_size(planner->stranded) > stranded));
   if (!rollback->only_adds) {
-    qfs_rollback_plan_hard_links(rollback->steps);
-    qfs_rollback_find_renames(rollback->steps);
+    qfs_rollback_plan_hard_links(rollback->actions);
+    qfs_rollback_find_renames(rollback->actions);
   }
   return error;
 }
 
 int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
-  rollback->steps = g_ptr_array_new_with_free_func(step_free);
+  rollback->actions = g_ptr_array_new_with_free_func(action_free);
   rollback->skipped = g_ptr_array_new_with_free_func(g_free);
   rollback->kept = g_ptr_array_new_with_free_func(g_free);
   rollback->blocked = g_ptr_array_new_with_free_func(g_free);
@@ -757,7 +761,7 @@ void qfs_rollback_clear(QfsRollback *rollback) {
   g_clear_pointer(&rollback->directories, g_hash_table_unref);
   g_clear_pointer(&rollback->copies, g_hash_table_unref);
   g_clear_pointer(&rollback->order, g_ptr_array_unref);
-  g_clear_pointer(&rollback->steps, g_ptr_array_unref);
+  g_clear_pointer(&rollback->actions, g_ptr_array_unref);
   g_clear_pointer(&rollback->skipped, g_ptr_array_unref);
   g_clear_pointer(&rollback->kept, g_ptr_array_unref);
   g_clear_pointer(&rollback->blocked, g_ptr_array_unref);

@@ -1,13 +1,13 @@
 /* rollback.h - makes a live file or tree equal to its version in a source, which is a snapshot, a revision
  * of etcd or a selection from the trash. `restore` runs a whole rollback, and `undelete` one that only adds.
  *
- * A rollback is first planned, which changes nothing, and then applied step by step with ordinary
+ * A rollback is first planned, which changes nothing, and then applied in order with ordinary
  * system calls. It follows no symbolic links, replaces each file atomically, and leaves equal files
- * alone. Planning again after an interruption gives the remaining steps.
+ * alone. Planning again after an interruption gives the remaining actions.
  *
  *   plan.c          compares the trees
  *   renames.c       recognizes the files that were renamed
- *   order.c         orders the steps
+ *   order.c         orders the actions
  *   trash_space.c   over etcd, checks that the trash can keep what they discard
  *   save.c          over etcd, copies what they will read
  *   apply.c         applies them
@@ -15,15 +15,15 @@
  * A rollback never leaves less than it found:
  *
  * - A file is replaced or removed only after its data has returned to the path where it belongs.
- * - Removals come last, except for a file that is in the way of one of another type. Once a step has
+ * - Removals come last, except for a file that is in the way of one of another type. Once an action has
  *   failed, nothing is removed but the sidecars of a database that is replaced.
  * - A file gets a temporary name only if renames form a cycle, other than a swap of two files, or while a
  *   database changes together with its sidecars.
  *
  * Other users may change the tree meanwhile, and gain nothing by it:
  *
- * - A step opens its directory and its file, and fails unless they are those that the plan saw or an
- *   earlier step created. It reads, links and sets attributes only through these descriptors.
+ * - An action opens its directory and its file, and fails unless they are those that the plan saw or an
+ *   earlier action created. It reads, links and sets attributes only through these descriptors.
  * - No intermediate state grants more than the state before or after the rollback.
  * - A directory is not opened to more users than before the rollback while it holds anything that the
  *   source lacks.
@@ -63,24 +63,24 @@
 #define QFS_HELD_MAX 10
 
 typedef enum {
-  QFS_STEP_KEEP,   /* Does nothing, but may have to wait for other steps. */
-  QFS_STEP_ENTER,  /* Checks a directory, and makes it writable for the steps inside it. */
-  QFS_STEP_LEAVE,  /* Gives a directory its old attributes after those steps. */
-  QFS_STEP_PARK,   /* Moves a file out of the way, from `from` to the temporary name `key`. */
-  QFS_STEP_DROP,   /* Removes a parked file. */
-  QFS_STEP_ADD,    /* This and the following kinds are the changes that a user sees. */
-  QFS_STEP_CHANGE, /* Replaces or reuses a file. For a directory, it acts like QFS_STEP_LEAVE. */
-  QFS_STEP_REMOVE,
-  QFS_STEP_RENAME,
-  QFS_STEP_KINDS,
-} QfsStepKind;
+  QFS_ACTION_KEEP,   /* Does nothing, but may have to wait for other actions. */
+  QFS_ACTION_ENTER,  /* Checks a directory, and makes it writable for the actions inside it. */
+  QFS_ACTION_LEAVE,  /* Gives a directory its old attributes after those actions. */
+  QFS_ACTION_PARK,   /* Moves a file out of the way, from `from` to the temporary name `key`. */
+  QFS_ACTION_DROP,   /* Removes a parked file. */
+  QFS_ACTION_ADD,    /* This and the following kinds are the changes that a user sees. */
+  QFS_ACTION_CHANGE, /* Replaces or reuses a file. For a directory, it acts like QFS_ACTION_LEAVE. */
+  QFS_ACTION_REMOVE,
+  QFS_ACTION_RENAME,
+  QFS_ACTION_KINDS,
+} QfsActionKind;
 
 typedef enum {
-  QFS_STEP_PLANNED,
-  QFS_STEP_WAITING, /* The steps that it needs are being put in order. */
-  QFS_STEP_ORDERED,
-  QFS_STEP_DONE,
-} QfsStepState;
+  QFS_ACTION_PLANNED,
+  QFS_ACTION_WAITING, /* The actions that it needs are being put in order. */
+  QFS_ACTION_ORDERED,
+  QFS_ACTION_DONE,
+} QfsActionState;
 
 /* What the plan remembers of a file in one of the trees. All members are 0 if it is absent. */
 typedef struct {
@@ -92,9 +92,9 @@ typedef struct {
   mode_t type;
   nlink_t links;
   gboolean is_linked;
-} QfsStepFile;
+} QfsActionFile;
 
-/* A live directory that the plan saw or a step created. */
+/* A live directory that the plan saw or an action created. */
 typedef struct {
   guint64 ino;
   uid_t uid;
@@ -103,14 +103,14 @@ typedef struct {
 } QfsKnownDirectory;
 
 /* All paths are relative to QfsRollback.live. */
-typedef struct QfsStep QfsStep;
-struct QfsStep {
-  QfsStepKind kind;
-  QfsStepState state;
-  /* The result. It is ECANCELED if the step has not run, or if its draft was not published. A rollback
-   * that only adds records a path that it cannot restore as a QFS_STEP_KEEP with an error. */
+typedef struct QfsAction QfsAction;
+struct QfsAction {
+  QfsActionKind kind;
+  QfsActionState state;
+  /* The result. It is ECANCELED if the action has not run, or if its draft was not published. A rollback
+   * that only adds records a path that it cannot restore as a QFS_ACTION_KEEP with an error. */
   int error;
-  guint index; /* Its position in QfsRollback.steps. */
+  guint index; /* Its position in QfsRollback.actions. */
   gboolean is_directory;
   gboolean reuses;      /* Set if the data is not copied. A directory then gets only its mtime. */
   gboolean moves_as_is; /* Set for a rename that must change no attribute. */
@@ -121,34 +121,36 @@ struct QfsStep {
   char *
       live_key; /* The path of `live` before the rollback, which differs below a renamed directory. */
   char *from; /* For a rename, the file's path just before it. NULL if a swap has moved the file. */
-  QfsStepFile old, live;
-  QfsStepFile made;   /* The restored file, if it has further names. */
+  QfsActionFile old, live;
+  QfsActionFile made; /* The restored file, if it has further names. */
   gint64 deadline_ms; /* The deadline that the restored file gets, or 0. */
 
-  /* The steps that must succeed before this one; each may be NULL. */
-  QfsStep *parent;      /* Creates or renames the nearest ancestor that is not in place. */
-  QfsStep *entry;       /* Enters the nearest ancestor that exists. */
-  QfsStep *blocker;     /* Removes what is in the way at this path. */
-  QfsStep *rename_out;  /* Takes the live file at this path to where it belongs, or parks it. */
-  QfsStep *parking;     /* Has parked the file that this step renames. */
-  QfsStep *link_source; /* Keeps an unchanged name of the file, which this step only links to. */
-  /* For the last step of a directory, the first of its steps. Ordering a removal advances it. */
+  /* The actions that must succeed before this one; each may be NULL. */
+  QfsAction *parent;     /* Creates or renames the nearest ancestor that is not in place. */
+  QfsAction *entry;      /* Enters the nearest ancestor that exists. */
+  QfsAction *blocker;    /* Removes what is in the way at this path. */
+  QfsAction *rename_out; /* Takes the live file at this path to where it belongs, or parks it. */
+  QfsAction *parking;    /* Has parked the file that this action renames. */
+  QfsAction
+      *link_source; /* Keeps an unchanged name of the file, which this action only links to. */
+  /* For the last action of a directory, the first of its actions. Ordering a removal advances it. */
   guint next_entry;
-  guint sidecars; /* The number of sidecars. Their steps follow this one, which applies them. */
-  gboolean is_sidecar; /* It stays ECANCELED unless the step of its database succeeds. */
+  guint sidecars; /* The number of sidecars. Their actions follow this one, which applies them. */
+  gboolean is_sidecar; /* It stays ECANCELED unless the action of its database succeeds. */
 
-  /* If several files of one database change in a tree, their steps form a list, which succeeds or fails as
-   * a whole. `leader` is its first step, which applies them all. Both are NULL for any other step. */
-  QfsStep *leader, *follower;
+  /* If several files of one database change in a tree, their actions form a list, which succeeds or fails as
+   * a whole. `leader` is its first action, which applies them all. Both are NULL for any other action. */
+  QfsAction *leader, *follower;
   /* For the first sidecar that changes next to a database which does not, the path of that database. */
   char *database;
 
-  /* For a QFS_STEP_ENTER: it has taken permissions away, and the directory had all those of the source. */
+  /* For a QFS_ACTION_ENTER: it has taken permissions away, and the directory had all those of the source. */
   gboolean has_narrowed, was_as_open;
-  QfsStepFile borrowed; /* The directory, if it has taken over one that is public in both states. */
-  GPtrArray *held;      /* With QFS_EHOLDS, up to QFS_HELD_MAX of the paths that are the reason. */
+  QfsActionFile
+      borrowed;    /* The directory, if it has taken over one that is public in both states. */
+  GPtrArray *held; /* With QFS_EHOLDS, up to QFS_HELD_MAX of the paths that are the reason. */
 
-  const QfsStep *rename_source; /* For a rename, the step at whose path the file is found. */
+  const QfsAction *rename_source; /* For a rename, the action at whose path the file is found. */
 };
 
 typedef struct {
@@ -168,15 +170,15 @@ typedef struct {
   gint64 skew_ms;        /* By how much the wall clock is ahead of the store's clock. */
 
   GHashTable *entries;     /* Maps the path of each of the `nodes` to that node. */
-  GHashTable *directories; /* Maps the paths that the steps use to QfsKnownDirectory. */
-  GPtrArray *steps;        /* The QfsSteps, in the order of their paths. */
-  GPtrArray *order;        /* The same steps, in the order in which they must be applied. */
+  GHashTable *directories; /* Maps the paths that the actions use to QfsKnownDirectory. */
+  GPtrArray *actions;      /* The QfsActions, in the order of their paths. */
+  GPtrArray *order;        /* The same actions, in the order in which they must be applied. */
   GPtrArray *skipped;      /* The paths of the keys that are left alone because they expire. */
   GPtrArray *kept; /* The paths of the files that stay because they cannot return to their own. */
   GPtrArray *
       blocked; /* The paths at which an expiring key keeps a file of another type from returning. */
   char *failed_key;   /* The file at which planning or saving failed. */
-  GHashTable *copies; /* Maps an `old.ino` to the step of the file's first restored name. */
+  GHashTable *copies; /* Maps an `old.ino` to the action of the file's first restored name. */
   /* After qfs_rollback_save, these map paths to the QfsSavedFiles that replace `old` and the backup. */
   GHashTable *saved_old, *saved_live;
   int spool; /* Holds their data. */
@@ -185,34 +187,34 @@ typedef struct {
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
  * system is mounted in the tree, with QFS_EEXPOSED, QFS_EEXPIRING or QFS_EFOREIGN, with ESTALE if
  * the snapshot is deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed.
- * If the rollback only adds, all errors but ESTALE go to steps instead. Memory grows with the
- * number of steps and of hard links. */
+ * If the rollback only adds, all errors but ESTALE go to actions instead. Memory grows with the
+ * number of actions and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);
 /* Fills in rollback->order. This is the last part of qfs_rollback_plan. */
 void qfs_rollback_order(QfsRollback *rollback);
-/* Appends a step for `key` whose other members are zero, and returns it borrowed. */
-QfsStep *qfs_rollback_add_step(QfsRollback *rollback, QfsStepKind kind, const char *key,
-                               const char *live_key);
+/* Appends an action for `key` whose other members are zero, and returns it borrowed. */
+QfsAction *qfs_rollback_add_action(QfsRollback *rollback, QfsActionKind kind, const char *key,
+                                   const char *live_key);
 
-/* Returns TRUE if the step copies the data of its `old` file, should that have any. */
-gboolean qfs_step_copies_data(const QfsStep *step);
+/* Returns TRUE if the action copies the data of its `old` file, should that have any. */
+gboolean qfs_action_copies_data(const QfsAction *action);
 
 /* The space that a rollback takes, in bytes of one replica. */
 typedef struct {
   guint64 written; /* All data that is copied. */
-  guint64 growth;  /* The most by which the current files exceed their present size at any step. */
+  guint64 growth; /* The most by which the current files exceed their present size at any action. */
 } QfsRollbackSpace;
 QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback);
 
 /* Looks up the version that `key` is rolled back to. Its error is ENOENT only if
  * the snapshot still existed after the lookup. */
 CliFile qfs_rollback_find_old(const QfsRollback *rollback, const char *key);
-/* Records that the steps expect the directory `live` at `key`, and returns the record, borrowed. */
+/* Records that the actions expect the directory `live` at `key`, and returns the record, borrowed. */
 QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key, const CliFile *live);
 /* Returns TRUE if `live` may take the place of `old`, provided that their contents are equal. */
 gboolean qfs_rollback_may_reuse(const CliFile *old, const CliFile *live);
 
-/* Copies all that the steps will read from the revisions `old` and `backup`, which etcd may compact at any
+/* Copies all that the actions will read from the revisions `old` and `backup`, which etcd may compact at any
  * time. `backup` must be later than the plan. Changes nothing in the store. Fails with ESTALE if it comes too
  * late. If the temporary file is the cause of a failure, `failed_key` stays NULL. */
 int qfs_rollback_save(QfsRollback *rollback, int backup);
@@ -222,12 +224,12 @@ int qfs_rollback_check_data(QfsRollback *rollback);
 /* Looks `key` up in `saved_old` or `saved_live`. */
 CliFile qfs_rollback_find_saved(GHashTable *files, const char *key);
 
-/* Applies the steps, and sets their errors. A step is then QFS_STEP_DONE if its error is 0 or QFS_EOWNER.
+/* Applies the actions, and sets their errors. An action is then QFS_ACTION_DONE if its error is 0 or QFS_EOWNER.
  * `backup` is the root directory of a snapshot taken before, or -1 if the rollback only adds or has been
  * saved.
- * A step fails with EAGAIN if another program has replaced its file or directory, or if it would discard
+ * An action fails with EAGAIN if another program has replaced its file or directory, or if it would discard
  * a version that `backup` lacks, and with ETIME if the key has got a deadline meanwhile. If a draft can be
- * neither published nor removed, the `from` of its QFS_STEP_LEAVE is its path.
+ * neither published nor removed, the `from` of its QFS_ACTION_LEAVE is its path.
  *
  * Shows the progress, sets the umask to 0, and stops early at a signal (cli_stop_at_signals). */
 void qfs_rollback_apply(QfsRollback *rollback, int backup);

@@ -1,4 +1,4 @@
-/* save.c - copies what the steps of a rollback will read out of revisions of etcd. See rollback.h.
+/* save.c - copies what the actions of a rollback will read out of revisions of etcd. See rollback.h.
  *
  * The attributes are kept in memory, and the data in one file without a name, the spool. Copies in the store
  * would be seen by watchers, fill its trash, and could make etcd compact the very revision that they come from.
@@ -112,38 +112,40 @@ static int save_below(Saver *saver, Tree tree, const char *top) {
   return 0;
 }
 
-/* A file that is reused is compared again only if an earlier step may have changed its ctime, by moving
+/* A file that is reused is compared again only if an earlier action may have changed its ctime, by moving
  * it or another of its names. */
-static gboolean reads_old_data(const QfsStep *step) {
-  return step->kind == QFS_STEP_RENAME
-             ? step->parking != NULL || step->from == NULL || step->rename_source->live.is_linked
-             : qfs_step_copies_data(step);
+static gboolean reads_old_data(const QfsAction *action) {
+  return action->kind == QFS_ACTION_RENAME ? action->parking != NULL || action->from == NULL ||
+                                                 action->rename_source->live.is_linked
+                                           : qfs_action_copies_data(action);
 }
 
 /* Likewise, a file that is discarded is compared if it was parked, or if another of its names may go first. */
-static gboolean reads_live_data(const QfsStep *step) {
-  return step->kind == QFS_STEP_DROP || (step->kind >= QFS_STEP_ADD && step->live.is_linked);
+static gboolean reads_live_data(const QfsAction *action) {
+  return action->kind == QFS_ACTION_DROP ||
+         (action->kind >= QFS_ACTION_ADD && action->live.is_linked);
 }
 
 /* A directory is searched for newer files before it is opened to more users. */
-static gboolean may_open_directory(const QfsStep *step) {
-  return step->is_directory && (step->kind == QFS_STEP_CHANGE || step->kind == QFS_STEP_RENAME);
+static gboolean may_open_directory(const QfsAction *action) {
+  return action->is_directory &&
+         (action->kind == QFS_ACTION_CHANGE || action->kind == QFS_ACTION_RENAME);
 }
 
-static int save_source(Saver *saver, const QfsStep *step) {
+static int save_source(Saver *saver, const QfsAction *action) {
   const Tree old = {saver->rollback->saved_old, saver->rollback->old};
-  int error = save(saver, old, step->key, reads_old_data(step));
-  if (error == 0 && step->database != NULL)
-    error = save(saver, old, step->database, TRUE);
-  return error == 0 && may_open_directory(step) ? save_below(saver, old, step->key) : error;
+  int error = save(saver, old, action->key, reads_old_data(action));
+  if (error == 0 && action->database != NULL)
+    error = save(saver, old, action->database, TRUE);
+  return error == 0 && may_open_directory(action) ? save_below(saver, old, action->key) : error;
 }
 
 static int open_spool(const QfsRollback *rollback) {
   guint64 bytes = 0;
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    const QfsStep *step = rollback->steps->pdata[i];
-    bytes += (rollback->nodes == NULL && reads_old_data(step) ? step->old.bytes : 0) +
-             (reads_live_data(step) ? step->live.bytes : 0);
+  for (guint i = 0; i < rollback->actions->len; i++) {
+    const QfsAction *action = rollback->actions->pdata[i];
+    bytes += (rollback->nodes == NULL && reads_old_data(action) ? action->old.bytes : 0) +
+             (reads_live_data(action) ? action->live.bytes : 0);
   }
   return bytes <= SPOOL_IN_MEMORY_BYTES
              ? memfd_create("quorumfs-restore", MFD_CLOEXEC)
@@ -161,14 +163,14 @@ int qfs_rollback_save(QfsRollback *rollback, int backup) {
   if (rollback->nodes == NULL)
     rollback->saved_old = saved_files_new();
   Saver saver = {rollback, 0};
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    const QfsStep *step = rollback->steps->pdata[i];
-    cli_progress_set(i, rollback->steps->len);
-    int error = rollback->saved_old != NULL ? save_source(&saver, step) : 0;
-    if (error == 0 && reads_live_data(step))
-      error = save(&saver, (Tree){rollback->saved_live, backup}, step->live_key, TRUE);
+  for (guint i = 0; i < rollback->actions->len; i++) {
+    const QfsAction *action = rollback->actions->pdata[i];
+    cli_progress_set(i, rollback->actions->len);
+    int error = rollback->saved_old != NULL ? save_source(&saver, action) : 0;
+    if (error == 0 && reads_live_data(action))
+      error = save(&saver, (Tree){rollback->saved_live, backup}, action->live_key, TRUE);
     if (error != 0) {
-      rollback->failed_key = error != ENOSPC ? g_strdup(step->key) : NULL;
+      rollback->failed_key = error != ENOSPC ? g_strdup(action->key) : NULL;
       return error;
     }
   }
@@ -176,15 +178,15 @@ int qfs_rollback_save(QfsRollback *rollback, int backup) {
 }
 
 int qfs_rollback_check_data(QfsRollback *rollback) {
-  for (guint i = 0; i < rollback->steps->len && rollback->nodes == NULL; i++) {
-    const QfsStep *step = rollback->steps->pdata[i];
-    if (!reads_old_data(step) || step->old.bytes == 0)
+  for (guint i = 0; i < rollback->actions->len && rollback->nodes == NULL; i++) {
+    const QfsAction *action = rollback->actions->pdata[i];
+    if (!reads_old_data(action) || action->old.bytes == 0)
       continue;
-    cli_progress_set(i, rollback->steps->len);
-    g_auto(CliFile) old = cli_file_find(rollback->old, step->key);
+    cli_progress_set(i, rollback->actions->len);
+    g_auto(CliFile) old = cli_file_find(rollback->old, action->key);
     const int error = old.error != 0 ? old.error : qfs_copy_data(&old, -1, 0);
     if (error != 0 && error != ENOENT) {
-      rollback->failed_key = g_strdup(step->key);
+      rollback->failed_key = g_strdup(action->key);
       return error;
     }
   }

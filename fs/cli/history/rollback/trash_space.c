@@ -22,18 +22,19 @@ typedef struct {
   guint64 growth;      /* By how much the rollback makes etcd grow. */
   guint64 trash_bytes; /* What the discarded files count against the trash's budget in etcd. */
   guint64 file_bytes;  /* Their size, which counts against history_size. */
-  const QfsStep
-      *largest; /* The step that discards the largest file, or NULL if none discards one. */
+  const QfsAction
+      *largest; /* The action that discards the largest file, or NULL if none discards one. */
 } Demand;
 
-static gboolean discards_file(const QfsStep *step) {
-  return step->kind >= QFS_STEP_ADD && !step->is_directory && step->live.ino != 0 &&
-         !(step->kind == QFS_STEP_CHANGE && step->reuses);
+static gboolean discards_file(const QfsAction *action) {
+  return action->kind >= QFS_ACTION_ADD && !action->is_directory && action->live.ino != 0 &&
+         !(action->kind == QFS_ACTION_CHANGE && action->reuses);
 }
 
 /* A small file is stored in its record. A large one has only its tail there, and the rest in chunks. */
-static guint64 record_bytes(const QfsStep *step, guint64 size) {
-  return RECORD_OVERHEAD_BYTES + strlen(step->key) + (size <= QFS_INLINE_MAX ? size : QFS_TAIL_MAX);
+static guint64 record_bytes(const QfsAction *action, guint64 size) {
+  return RECORD_OVERHEAD_BYTES + strlen(action->key) +
+         (size <= QFS_INLINE_MAX ? size : QFS_TAIL_MAX);
 }
 
 static guint64 chunk_bytes(guint64 size, gboolean has_bucket) {
@@ -42,23 +43,23 @@ static guint64 chunk_bytes(guint64 size, gboolean has_bucket) {
 
 static Demand estimate_demand(const QfsRollback *rollback, gboolean has_bucket) {
   Demand demand = {0};
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    const QfsStep *step = rollback->steps->pdata[i];
-    if (step->kind < QFS_STEP_ADD)
+  for (guint i = 0; i < rollback->actions->len; i++) {
+    const QfsAction *action = rollback->actions->pdata[i];
+    if (action->kind < QFS_ACTION_ADD)
       continue;
     const guint64 chunks =
-        qfs_step_copies_data(step) ? chunk_bytes(step->old.bytes, has_bucket) : 0;
+        qfs_action_copies_data(action) ? chunk_bytes(action->old.bytes, has_bucket) : 0;
     demand.growth += chunks + chunks / 8; /* etcd's pages are not full. */
-    demand.growth += REVISIONS_PER_FILE * record_bytes(step, step->old.bytes);
-    if (!discards_file(step))
+    demand.growth += REVISIONS_PER_FILE * record_bytes(action, action->old.bytes);
+    if (!discards_file(action))
       continue;
     /* An entry is a copy of the record, but it shares the chunks. */
-    const guint64 entry = record_bytes(step, step->live.bytes);
+    const guint64 entry = record_bytes(action, action->live.bytes);
     demand.growth += entry;
-    demand.trash_bytes += entry + chunk_bytes(step->live.bytes, has_bucket);
-    demand.file_bytes += step->live.bytes;
-    if (demand.largest == NULL || step->live.bytes > demand.largest->live.bytes)
-      demand.largest = step;
+    demand.trash_bytes += entry + chunk_bytes(action->live.bytes, has_bucket);
+    demand.file_bytes += action->live.bytes;
+    if (demand.largest == NULL || action->live.bytes > demand.largest->live.bytes)
+      demand.largest = action;
   }
   return demand;
 }
