@@ -451,6 +451,16 @@ sql() {
   sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$1/replica.db" "$2"
 }
 
+# chunks_in_rows: prints the chunks whose data is in a node's database, in sorted lines. That happens by chance, if a
+# chunk arrives during an open SQLite transaction. A test that damages replica.db-data must then write it again.
+chunks_in_rows() {
+  local db
+  for db in "$store"/node-*/replica.db; do
+    sqlite3 -readonly -cmd '.timeout 60000' "$db" \
+      "select '$db', object_unique, idx, version from chunk where typeof(data) = 'blob' and length(data) > 0"
+  done | sort
+}
+
 # reseal NODE: gives every page of a stopped node's database a valid checksum, so that an edit of the file is not taken
 # for a corrupt page.
 reseal() { "${QUORUMFS%/*}/tests/lib/reseal" "$store/node-$1/replica.db"; }

@@ -18,13 +18,17 @@ spoil_file() {
 status_has() { "$QUORUMFS" status "$mnt" | grep -qF "$1"; }
 has_nodes_left() { [ "$(find "$store" -name replica.db | wc -l)" -eq "$1" ]; }
 
-mount_store compression=none && write_all value || exit 1
-for name in once a b c d e f; do
-  { random_bytes 1000 && echo "data of $name" && random_bytes 100000; } >"$work/$name"
-  cp "$work/$name" "$mnt/$name"
-done
-mkdir "$mnt/.quorumfs/snapshots/keep"
-unmount_store && save_store intact || exit 1
+create_store() {
+  rm -rf "$store"
+  mount_store compression=none && write_all value || exit 1
+  for name in once a b c d e f; do
+    { random_bytes 1000 && echo "data of $name" && random_bytes 100000; } >"$work/$name"
+    cp "$work/$name" "$mnt/$name"
+  done
+  mkdir "$mnt/.quorumfs/snapshots/keep"
+  unmount_store && [ -z "$(chunks_in_rows)" ]
+}
+within 120 create_store && save_store intact || exit 1
 fault b $EIO /
 
 spoil_file once 1

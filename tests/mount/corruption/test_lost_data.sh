@@ -64,9 +64,14 @@ passes "the store is healthy once the damaged file is gone" within 60 is_healthy
 # Damage many files at once. Status must list each of them until the file is deleted or overwritten.
 films=30
 mkdir "$mnt/many"
-passes "$films more large files are written" \
-  bash -c "for i in {1..$films}; do random_bytes 300000 >'$mnt/many/film'\$i || exit 1; done"
-within 60 is_durable
+write_films() {
+  local before i
+  before=$(chunks_in_rows)
+  for i in $(seq $films); do random_bytes 300000 >"$mnt/many/film$i" || return; done
+  within 60 is_durable && [ -z "$(comm -13 <(echo "$before") <(chunks_in_rows))" ]
+}
+within 120 write_films
+is $? 0 "$films more large files are written to replica.db-data"
 pause_daemon # Otherwise it could repair one node's copy from another that is not yet damaged.
 for i in 1 2 3; do
   data=$store/node-$i/replica.db-data
