@@ -81,6 +81,7 @@ typedef struct {
   struct {
     gboolean is_running;
     guint rounds_left;
+    gboolean finds_nothing; /* The current round began after the command, and has seen no garbage. */
     guint64 runs;
     gint64 ended_ms;
     guint64 blobs_before, tombstones_before, blobs, tombstones;
@@ -101,7 +102,8 @@ void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
 /* Notes that a sweep of the trash may have released objects. */
 void etcd_collector_note_sweep(EtcdCollector *collector);
 /* Starts a collection for QFS_REQUEST_GC. It removes the tombstones up to the mirror's revision,
- * abandoned file locks of any age, and other garbage after a delay of at most a few seconds. */
+ * abandoned file locks of any age, and other garbage after a delay of at most a few seconds. It ends
+ * as soon as a round finds no garbage. */
 void etcd_collector_command(EtcdCollector *collector);
 /* Fills in the garbage collection and compaction fields of `status`. */
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status);

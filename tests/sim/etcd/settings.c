@@ -174,6 +174,19 @@ static void test_blob_of_ended_session_gets_full_delay(void) {
   }
 }
 
+/* Returns the simulated milliseconds that a collection takes. */
+static guint collect(Site *site, Host *host) {
+  const guint64 runs = host->product->collector.command.runs;
+  QfsRequest *gc = qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL);
+  g_assert_cmpint(site_submit(site, host, gc), ==, QFS_OK);
+  qfs_request_free(gc);
+  guint ms = 0;
+  for (; ms < 30000 && host->product->collector.command.runs == runs; ms += 100)
+    site_run(site, 100);
+  g_assert_cmpuint(host->product->collector.command.runs, ==, runs + 1);
+  return ms;
+}
+
 /* No list of garbage names the blobs of an unfinished upload, and a full etcd accepts no new list. */
 static void test_one_gc_frees_unfinished_upload(void) {
   for (gboolean is_full = FALSE; is_full <= TRUE; is_full++) {
@@ -189,14 +202,22 @@ static void test_one_gc_frees_unfinished_upload(void) {
     site->live.server->is_full = is_full;
     g_assert_cmpuint(count_keys(site, ETCD_BLOBS), >, 0);
     host = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_DEFAULT_SETTINGS);
-    QfsRequest *gc = qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL);
-    g_assert_cmpint(site_submit(site, host, gc), ==, QFS_OK);
-    qfs_request_free(gc);
-    for (guint i = 0; i < 300 && host->product->collector.command.runs == 0; i++)
-      site_run(site, 100);
-    g_assert_cmpuint(host->product->collector.command.runs, ==, 1);
+    collect(site, host);
     g_assert_cmpuint(count_keys(site, ETCD_BLOBS), ==, 0);
   }
+}
+
+static void test_gc_waits_only_for_garbage(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  put_and_remove(site, host, "small", 1);
+  g_assert_cmpuint(collect(site, host), <, 1000);
+  g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), ==, 0);
+
+  put_and_remove(site, host, "large", SITE_LARGE_BYTES);
+  g_assert_cmpuint(collect(site, host), >=, 3000);
+  g_assert_cmpuint(count_keys(site, ETCD_BLOBS), ==, 0);
 }
 
 static QfsStatus trash_command(Site *site, Host *host, QfsSnapshotAction action) {
@@ -382,6 +403,7 @@ void settings_add(void) {
   harness_add("/etcd/settings/blob-of-ended-session-gets-full-delay",
               test_blob_of_ended_session_gets_full_delay);
   harness_add("/etcd/settings/one-gc-frees-unfinished-upload", test_one_gc_frees_unfinished_upload);
+  harness_add("/etcd/settings/gc-waits-only-for-garbage", test_gc_waits_only_for_garbage);
   harness_add("/etcd/settings/full-etcd-is-emptied-without-a-session",
               test_full_etcd_is_emptied_without_a_session);
   harness_add("/etcd/settings/failed-command-does-nothing-later",
