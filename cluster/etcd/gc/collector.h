@@ -81,7 +81,8 @@ typedef struct {
   struct {
     gboolean is_running;
     guint rounds_left;
-    gboolean finds_nothing; /* The current round began after the command, and has seen no garbage. */
+    gboolean
+        finds_nothing; /* The current round began after the command, and has seen no garbage. */
     guint64 runs;
     gint64 ended_ms;
     guint64 blobs_before, tombstones_before, blobs, tombstones;

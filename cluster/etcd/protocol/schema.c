@@ -75,6 +75,12 @@ EtcdKey etcd_directory_table(const char *table, const char *dir) {
   return etcd_join(etcd_join(table, dir).text, *dir == '\0' ? IN_ROOT : "/");
 }
 
+EtcdKey etcd_table_of(const char *etcd_key) {
+  EtcdKey table = etcd_join(etcd_key, "");
+  strrchr(table.text, '/')[1] = '\0';
+  return table;
+}
+
 /* ---- Records ---- */
 
 gboolean etcd_has_separate_tail(const QfsRecord *record) {

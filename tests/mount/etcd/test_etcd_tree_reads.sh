@@ -1,6 +1,6 @@
 #!/bin/bash
-# Goal: reading a listed directory over etcd needs few requests for data and few packets, and still shows every change
-# of another host. tests/sim/etcd/read_ahead.c tests the changes that race with such a request.
+# Goal: reading or changing a listed directory over etcd needs few requests and few packets, and still shows every
+# change of another host. tests/sim/etcd/read_ahead.c tests the changes that race with such a request.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -21,6 +21,7 @@ read_all() { cat "$1"/*; }
 start_etcd single && mount_host a || exit 1
 fill small 70 1024 && fill large 8 16000 && fill changed 8 1024 && fill unlisted 3 1024 || exit 1
 fill probed 100 1 && dd if=/dev/urandom of="$work/a/big" bs=1M count=3 iflag=fullblock status=none || exit 1
+fill moved 40 1024 && fill linked 40 1024 && fill saved 40 1024 || exit 1
 mount_host b debug && ls "$work/b" >/dev/null || exit 1
 
 is_empty "$(fetches ls -l "$work"/b/{small,large,changed})" "ls -l fetches no data"
@@ -45,6 +46,30 @@ is "$(probe 198 301 | xargs)" "198 300" "the listed directory shows the changes 
 is "$(traced 'get data/p/' dd if="$work/b/big" bs=128k iflag=direct status=none)" 3 "a read fetches each blob once"
 passes "it returns the file's bytes" cmp "$work/a/big" "$work/output"
 
+# for_each_name DIRECTORY PYTHON: runs the code for 40 names. `source` is that directory, and `target` is a new one.
+for_each_name() {
+  python3 -c "import os, sys
+source, target = (os.open(sys.argv[1] + suffix, os.O_RDONLY) for suffix in ('', '-target'))
+for name in sorted(os.listdir(source)): $2" "$work/b/$1"
+}
+mkdir "$work"/b/{moved,linked,saved,linked-target}-target && ls "$work/b" >/dev/null
+move='os.rename(name, name, src_dir_fd=source, dst_dir_fd=target)'
+is "$(fetches for_each_name moved "$move")" "1 33 6" "renames fetch the data of listed files in advance"
+is "$(fetches for_each_name linked "${move/rename/link}")" "1 33 6" "so do hard links"
+is "$(cat "$work"/a/{moved,linked}-target/* | tr -d ' ')" "$(printf old%s {100..139} {100..139})" \
+  "each new name has its own data"
+create='os.close(os.open(name + ".new", os.O_CREAT | os.O_WRONLY, dir_fd=source))'
+is "$(traced 'get fs/t/.*\.new' for_each_name saved "$create")" 6 \
+  "after a few creations in a listed directory, its tombstones are listed too"
+
+# Prints how many LOOKUP requests in the trace have had to ask etcd. The daemon's own requests can add a few.
+confirmed_lookups() { grep -A1 'opcode: LOOKUP' "$work/log" | grep -c 'transaction.*: get fs/h/last$'; }
+before=$(confirmed_lookups)
+for_each_name linked-target "$move"
+passes "a rename between directories does not confirm the lookup of its source again" \
+  test $(($(confirmed_lookups) - before)) -lt 20
+
+rm "$work/a/changed/107"
 rm "$work/a/changed/107"
 is "$(fetches cat "$work"/b/changed/{100,101})" "1 7" \
   "the rest of a directory is fetched, although a listed file is gone"

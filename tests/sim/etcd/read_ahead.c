@@ -1,4 +1,4 @@
-/* read_ahead.c - scenarios in which a host fetches the data of listed files in advance. */
+/* read_ahead.c - scenarios in which a host fetches the data of listed files, or tombstones, in advance. */
 #include "operator.h"
 
 #include "tests/sim/scenarios/harness.h"
@@ -65,6 +65,52 @@ static void test_changes_during_the_fetch(void) {
   }
 }
 
+static gboolean has_all_tombstones(Host *host) {
+  return etcd_mirror_get_unlisted(&host->product->mirror,
+                                  etcd_file_key(ETCD_TOMBSTONES, "any").text) != NULL;
+}
+
+/* Creates and deletes "late" `delay_ms` after the creator has begun the change that lists the tombstones.
+ * A put that missed a tombstone would never pass the condition of its commit. */
+static void race_with_tombstones(guint delay_ms, gboolean evicts) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  g_assert_cmpint(site_put(site, writer, "early", 1), ==, QFS_OK);
+  g_assert_cmpint(site_remove(site, writer, "early"), ==, QFS_OK);
+  Host *creator = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_SMALL_CACHE);
+  list_root(site, creator);
+  for (char key[] = "a"; *key <= 'e'; ++*key)
+    g_assert_cmpint(site_put(site, creator, key, 1), ==, QFS_OK);
+  g_assert_false(has_all_tombstones(creator));
+
+  guint successes = 0;
+  creator->latency_us = LATENCY_MS * MS;
+  etcd_host_submit(creator->product,
+                   qfs_request_new(QFS_REQUEST_REMOVE, "f", count_success, &successes));
+  site_run(site, delay_ms);
+  creator->latency_us = MS;
+  g_assert_cmpint(site_put(site, writer, "late", 1), ==, QFS_OK);
+  g_assert_cmpint(site_remove(site, writer, "late"), ==, QFS_OK);
+  for (char key[] = "x"; evicts && *key <= 'y'; ++*key)
+    g_assert_cmpint(site_put(site, writer, key, QFS_INLINE_MAX), ==, QFS_OK);
+  site_run(site, 20 * LATENCY_MS);
+  g_assert_cmpuint(successes, ==, 1);
+  g_assert_true(evicts || has_all_tombstones(creator));
+
+  g_assert_cmpint(site_put(site, creator, "early", OLD_BYTES), ==, QFS_OK);
+  g_assert_cmpint(site_put(site, creator, "late", NEW_BYTES), ==, QFS_OK);
+  assert_data(site, writer, "early", OLD_BYTES);
+  assert_data(site, writer, "late", NEW_BYTES);
+}
+
+static void test_deletions_during_the_listing(void) {
+  for (guint delay_ms = 0; delay_ms <= 4 * LATENCY_MS; delay_ms += LATENCY_MS / 4) {
+    race_with_tombstones(delay_ms, FALSE);
+    race_with_tombstones(delay_ms, TRUE);
+  }
+}
+
 void read_ahead_add(void) {
+  harness_add("/etcd/read-ahead/deletions-during-the-listing", test_deletions_during_the_listing);
   harness_add("/etcd/read-ahead/changes-during-the-fetch", test_changes_during_the_fetch);
 }
