@@ -1,5 +1,5 @@
 /* call.h - the daemon's side of one open handle of .quorumfs/rpc, whose protocol is defined in
- * fs/util/rpc_message.h. call.c moves the bytes, and the verbs in the table of verbs.c do the work.
+ * fs/protocol/rpc_message.h. call.c moves the bytes, and the verbs in the table of verbs.c do the work.
  *
  * Errors: failures are reported as errno values.
  *
@@ -10,7 +10,7 @@
 #pragma once
 
 #include "fs/control/control.h"
-#include "fs/util/rpc_message.h"
+#include "fs/protocol/rpc_message.h"
 
 /* What the mount must do before a request is executed (fs/ops/rpc.c). */
 typedef enum {

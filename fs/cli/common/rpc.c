@@ -1,8 +1,8 @@
 /* rpc.c - sends the requests of .quorumfs/rpc, and reports their failures. See rpc.h. */
 #include "fs/cli/common/rpc.h"
 
-#include "fs/cli/common/cli.h"
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/control_files.h"
+#include "fs/cli/common/error.h"
 #include "storage/record/record.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* rpc.h - the client of .quorumfs/rpc, whose protocol is in fs/util/rpc_message.h.
+/* rpc.h - the client of .quorumfs/rpc, whose protocol is in fs/protocol/rpc_message.h.
  *
  * Errors: a function that returns an exit status has printed its error.
  *
@@ -7,7 +7,7 @@
 #pragma once
 
 #include "fs/cli/common/path.h"
-#include "fs/util/rpc_message.h"
+#include "fs/protocol/rpc_message.h"
 
 /* ---- Requests ---- */
 

@@ -1,8 +1,10 @@
 /* undelete_private.h - what the files of `quorumfs undelete` share. */
 #pragma once
 
+#include "fs/cli/common/path.h"
 #include "fs/cli/history/common/state.h"
 #include "fs/cli/history/rollback/rollback.h"
+#include "fs/util/json_text.h"
 
 /* What all the paths of a command have in common, so that --json can print one object. */
 typedef struct {

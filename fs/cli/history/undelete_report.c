@@ -1,5 +1,7 @@
 /* undelete_report.c - tells the user what `quorumfs undelete` has restored and left out. */
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/control_files.h"
+#include "fs/cli/common/error.h"
+#include "fs/cli/common/output.h"
 #include "fs/cli/history/undelete_private.h"
 #include "fs/cli/history/when/timeline.h"
 #include "fs/util/shell.h"

@@ -1,5 +1,5 @@
 /* undelete_restore.c - runs the rollback of `quorumfs undelete`, which only adds files. */
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/error.h"
 #include "fs/cli/history/common/copy_file.h"
 #include "fs/cli/history/undelete_private.h"
 #include "fs/util/snapshot_name.h"

@@ -1,5 +1,5 @@
 /* undelete_trash.c - takes the files of `quorumfs undelete` from the trash, or asks which are meant. */
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/control_files.h"
 #include "fs/cli/history/trash/restore_points.h"
 #include "fs/cli/history/undelete_private.h"
 #include "fs/cli/history/when/offers.h"

@@ -1,6 +1,7 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/common/history.h"
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/control_files.h"
+#include "fs/cli/common/error.h"
 #include "fs/cli/common/rpc.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"

@@ -7,8 +7,9 @@
  */
 #pragma once
 
-#include "fs/cli/common/cli.h"
+#include "fs/cli/common/store_choice.h"
 #include "fs/cli/history/common/errors.h"
+#include "fs/util/json_text.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,6 +3,7 @@
  * One thread takes the actions in order. If the rollback only adds, it hands the files that depend on no
  * other to a thread pool, which finishes them before the first directory gets its attributes.
  */
+#include "fs/cli/common/output.h"
 #include "fs/cli/history/common/copy_file.h"
 #include "fs/cli/history/rollback/rollback.h"
 #include "storage/os/process.h"

@@ -3,6 +3,7 @@
  * The attributes are kept in memory, and the data in one file without a name, the spool. Copies in the store
  * would be seen by watchers, fill its trash, and could make etcd compact the very revision that they come from.
  */
+#include "fs/cli/common/output.h"
 #include "fs/cli/history/common/copy_file.h"
 #include "fs/cli/history/rollback/rollback.h"
 #include "storage/record/hash.h"

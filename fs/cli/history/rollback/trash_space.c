@@ -6,6 +6,8 @@
 #include "fs/cli/history/rollback/trash_space.h"
 
 #include "cluster/multihost.h"
+#include "fs/cli/common/control_files.h"
+#include "fs/cli/common/error.h"
 #include "fs/control/status/format.h"
 #include "fs/util/shell.h"
 #include "storage/record/record.h"

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "fs/cli/history/rollback/rollback.h"
+#include "fs/util/json_text.h"
 
 /* Fails unless the trash will have space for all that the planned `rollback` discards, even after the rollback
  * has written its files. This is an estimate that errs towards refusing. It does not block. */

@@ -1,5 +1,7 @@
 /* choice.c - reads the number of an offer from the terminal, and runs its command. */
 #include "fs/cli/history/when/choice.h"
+#include "fs/cli/common/error.h"
+#include "fs/cli/common/output.h"
 #include "fs/daemon/inherited.h"
 #include "fs/util/printable.h"
 

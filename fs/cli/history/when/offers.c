@@ -1,5 +1,6 @@
 /* offers.c - describes versions, and builds the commands that select them. See offers.h. */
 #include "fs/cli/history/when/offers.h"
+#include "fs/cli/common/output.h"
 #include "fs/cli/history/when/choice.h"
 #include "fs/cli/history/when/state_at.h"
 #include "fs/util/shell.h"

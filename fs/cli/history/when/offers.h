@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/error.h"
 #include "fs/cli/history/when/timeline.h"
 
 /* The commands that an ambiguous command offers instead of acting. */

@@ -1,7 +1,8 @@
 /* timeline.c - merges the snapshots and the trash entries of a path by their sequence numbers. See
  * timeline.h. */
 #include "fs/cli/history/when/timeline.h"
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/error.h"
+#include "fs/cli/common/output.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/author.h"

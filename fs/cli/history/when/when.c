@@ -1,6 +1,6 @@
 /* when.c - resolves each form of WHEN. See when.h. */
 #include "fs/cli/history/when/when.h"
-#include "fs/cli/common/refusal.h"
+#include "fs/cli/common/output.h"
 #include "fs/cli/history/when/offers.h"
 #include "fs/cli/history/when/state_at.h"
 

@@ -1,0 +1,29 @@
+/* probe.h - finds the mount of a path, and tells whether its daemon responds, without blocking on it.
+ *
+ * Threading: call these functions from the main thread only.
+ */
+#pragma once
+
+#include "fs/daemon/mountpoint.h"
+
+typedef enum {
+  CLI_PROBE_OK,
+  CLI_PROBE_ERROR /* The file system returns an error. */,
+  CLI_PROBE_TIMEOUT /* The file system did not respond within 2.5 s. */
+} CliProbeResult;
+/* Probes whether the file system at `path` responds. Blocks for at most 2.5 s, even if its
+ * daemon hangs. */
+CliProbeResult cli_probe(const char *path);
+/* Like cli_probe, but waits for `wait_ms`. */
+CliProbeResult cli_probe_for(const char *path, int wait_ms);
+/* Returns the quorumfs mount that contains `path`, or NULL if there is none. Only the text of
+ * the path is compared with the mount table, so no daemon is contacted. The caller frees the
+ * result. */
+QfsMount *cli_mount_of(const char *path);
+/* Prints an error and returns TRUE if the daemon that serves `path` is suspended (by SIGSTOP,
+ * for example) and stays suspended for 2.5 s. No request is sent to the daemon, so a daemon that
+ * is merely slow passes this check. */
+gboolean cli_is_stopped(const char *path);
+/* Returns TRUE unless the daemon that serves `path` fails to respond within 2.5 s. In that case,
+ * prints an error that names the daemon's process and explains how to kill it. */
+gboolean cli_check_responsive(const char *command, const char *path);

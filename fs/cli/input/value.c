@@ -1,0 +1,72 @@
+/* value.c - keeps values in memory or in a temporary file. See value.h. */
+#include "fs/cli/input/value.h"
+
+#include "fs/cli/common/error.h"
+#include "fs/cli/common/output.h"
+#include "storage/os/plain_file.h"
+#include "storage/record/record.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glib/gstdio.h>
+#include <unistd.h>
+
+#define MEMORY_BYTES_MAX (4u << 20)
+
+static gsize memory_bytes;
+static int spool = -1;
+static guint64 spool_size;
+
+static gboolean spool_failed(void) {
+  cli_fail(cli_code(errno), "%s: cannot keep the values in %s: %s; set TMPDIR to another directory",
+           cli_run.command, g_get_tmp_dir(), g_strerror(errno));
+  return FALSE;
+}
+
+static gboolean open_spool(void) {
+  if (spool < 0) {
+    g_autofree char *path = g_build_filename(g_get_tmp_dir(), "quorumfs-XXXXXX", NULL);
+    if ((spool = g_mkstemp_full(path, O_RDWR | O_CLOEXEC, 0600)) >= 0)
+      g_unlink(path);
+  }
+  return spool >= 0;
+}
+
+static gboolean write_to_spool(gconstpointer data, gsize len) {
+  spool_size += len;
+  return (open_spool() && qfs_write_all(spool, data, len)) || spool_failed();
+}
+
+CliValue cli_value_of(GBytes *bytes) {
+  return (CliValue){.bytes = bytes, .size = g_bytes_get_size(bytes)};
+}
+
+gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len) {
+  if (value->size == 0 && len <= QFS_INLINE_MAX &&
+      (memory_bytes + len <= MEMORY_BYTES_MAX || !open_spool())) {
+    memory_bytes += len;
+    *value = cli_value_of(g_bytes_new(data, len));
+    return TRUE;
+  }
+  g_autoptr(GBytes) start = g_steal_pointer(&value->bytes);
+  if (start != NULL || value->size == 0)
+    value->offset = spool_size;
+  value->size += len;
+  return (start == NULL ||
+          write_to_spool(g_bytes_get_data(start, NULL), g_bytes_get_size(start))) &&
+         write_to_spool(data, len);
+}
+
+gboolean cli_value_read(const CliValue *value, guint64 offset, gsize max, GByteArray *out) {
+  const guint at = out->len, len = (guint)MIN(max, value->size - MIN(offset, value->size));
+  if (len == 0)
+    return TRUE;
+  if (value->bytes != NULL) {
+    g_byte_array_append(out, (const guint8 *)g_bytes_get_data(value->bytes, NULL) + offset, len);
+    return TRUE;
+  }
+  g_byte_array_set_size(out, at + len);
+  errno = EIO;
+  return pread(spool, out->data + at, len, (off_t)(value->offset + offset)) == (gssize)len ||
+         spool_failed();
+}
