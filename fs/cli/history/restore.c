@@ -295,10 +295,10 @@ static int check_path(const Restore *r, json_t *snapshot) {
 /* Selects the trash entry, and those of the path's missing ancestors. Returns an exit status. */
 static int select_entries(Restore *r) {
   QfsDeleted *top = r->deleted = qfs_deleted_load(&r->history, QFS_LOAD_SIDECARS);
-  const QfsRecord *entry = top != NULL ? qfs_timeline_entry(top, r->at.name) : NULL;
+  const QfsTrashRow *entry = top != NULL ? qfs_deleted_version_named(top, r->at.name) : NULL;
   if (entry == NULL)
     return top != NULL ? qfs_timeline_fail_absent(&r->history, &r->at) : CLI_FAILED;
-  if (entry->kind == QFS_KIND_DIRECTORY) {
+  if (entry->is_directory) {
     g_autofree char *path = qfs_shell_path(r->history.path);
     cli_refuse(
         CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,

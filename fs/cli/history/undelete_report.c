@@ -11,17 +11,13 @@ const char *undelete_snapshot_name(const Undelete *u) {
   return u->at.kind == CLI_STATE_SNAPSHOT ? u->at.name : NULL;
 }
 
-gint64 undelete_time_of(const QfsRecord *row) {
-  return qfs_trash_entry_time(row) / 1000 / G_USEC_PER_SEC;
-}
-
 int undelete_fail_with_nothing_missing(const Undelete *u) {
   g_autofree char *backup = qfs_timeline_mention_backup(&u->history);
   cli_refuse(cli_code(EEXIST), CLI_REASON_NOTHING_MISSING,
              "undelete: %s: nothing is missing%s; %sto undo other changes, use 'quorumfs log' and "
              "'quorumfs restore'",
-             u->history.path, u->first != NULL && u->points != NULL ? " from that moment" : "",
-             backup);
+             u->history.path,
+             u->start.first != NULL && u->start.points != NULL ? " from that moment" : "", backup);
   return CLI_FAILED;
 }
 
@@ -36,8 +32,8 @@ static void report_added(Undelete *u, const QfsAction *action) {
  * renamed over was never missing. */
 static gboolean is_displaced(const Undelete *u, const QfsRollback *rollback,
                              const QfsRestoreNode *node, const char *key) {
-  if (node == NULL || node->entry == NULL || node->entry->kind == QFS_KIND_DIRECTORY ||
-      (node->origin != u->top && qfs_trash_entry_process(node->entry) == QFS_PROCESS_RENAME))
+  if (node == NULL || node->entry == NULL || node->entry->is_directory ||
+      (node->origin != u->top && node->entry->kind == QFS_ROW_RENAMED_OVER))
     return FALSE;
   g_auto(CliFile) old = qfs_rollback_find_old(rollback, key),
                   live = cli_file_find(rollback->live, key);
@@ -52,7 +48,7 @@ static void fail_as_displaced(Undelete *u, const QfsRestoreNode *node, const cha
   g_autofree char *key = qfs_deleted_path(node->origin, "");
   CliHistory file = u->history;
   file.key = key;
-  g_autofree char *time = cli_time_text(undelete_time_of(node->entry)),
+  g_autofree char *time = cli_time_text(qfs_trash_row_time_s(node->entry)),
                   *backup = qfs_timeline_mention_backup(&file), *word = qfs_shell_path(path),
                   *at = qfs_shell_word(node->source);
   u->failed++;
@@ -171,23 +167,26 @@ void undelete_report_actions(Undelete *u, const QfsRollback *rollback) {
   }
 }
 
+/* Returns the words that say what is "no longer in the trash" at `node`. */
+static const char *what_is_lost(const QfsDeleted *node) {
+  if (qfs_name_is_range(node->name))
+    return "files that were deleted there at about that time or later, and may belong to this "
+           "removal, are ";
+  if (node->live != NULL || qfs_deleted_lost(node) == NULL)
+    return "an earlier file or tree of this name is ";
+  return "";
+}
+
 static void report_lost(Undelete *u, const QfsDeleted *node) {
   const gboolean is_range = qfs_name_is_range(node->name);
   g_autofree char *path = qfs_deleted_path(is_range ? node->parent : node, u->history.root);
-  cli_refuse(
-      CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION, "undelete: %s: %sno longer in the trash; %s", path,
-      is_range
-          ? "files that were deleted there at about that time or later, and may belong to this "
-            "removal, are "
-      : node->live != NULL || qfs_deleted_lost(node) == NULL
-          ? "an earlier file or tree of this name is "
-          : "",
-      u->history.is_multihost ? "see 'quorumfs status'"
-                              : "'quorumfs log' shows whether a snapshot has it");
+  cli_refuse(CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION,
+             "undelete: %s: %sno longer in the trash; %s", path, what_is_lost(node),
+             u->history.is_multihost ? "see 'quorumfs status'"
+                                     : "'quorumfs log' shows whether a snapshot has it");
   u->failed++;
 }
 
-/* Reports and counts the files of the removal that were not selected. */
 void undelete_report_left_out(Undelete *u) {
   for (guint i = 0; i < u->removal->withheld->len; i++) {
     const QfsRestoreNode *sidecar = u->removal->withheld->pdata[i];
@@ -231,7 +230,7 @@ static void add_common(Summary *summary, const char *name, const char *text) {
 int undelete_print_counts(const Undelete *u) {
   const int outcome = u->failed == 0 ? CLI_OK : CLI_FAILED;
   g_autofree char *deleted =
-      u->first != NULL ? qfs_snapshot_time_text(undelete_time_of(u->first)) : NULL;
+      u->start.first != NULL ? qfs_snapshot_time_text(qfs_trash_row_time_s(u->start.first)) : NULL;
   if (cli_run.json) {
     add_common(u->summary, "at", undelete_snapshot_name(u));
     add_common(u->summary, "deleted", deleted);
@@ -252,7 +251,8 @@ int undelete_print_counts(const Undelete *u) {
                          at != NULL ? "snapshot " : "the trash", at != NULL ? at : "");
   if (time != NULL)
     g_string_append_printf(text, " (%s %s)",
-                           qfs_trash_entry_is_replaced(u->first) ? "overwritten" : "deleted", time);
+                           u->start.first->kind == QFS_ROW_REPLACED ? "overwritten" : "deleted",
+                           time);
   g_string_append_printf(text, ", %" G_GUINT64_FORMAT " skipped, %" G_GUINT64_FORMAT " failed\n",
                          u->skipped, u->failed);
   cli_history_append_expiring(text, u->expiring);

@@ -10,10 +10,10 @@
 static gboolean refuse_taken_name(const Undelete *u, const QfsRollback *rollback,
                                   const char *name) {
   g_auto(CliFile) old = qfs_rollback_find_old(rollback, name);
-  const gboolean is_tree =
-      old.error != 0 ||
-      (rollback->nodes != NULL ? ((QfsRestoreNode *)rollback->nodes->pdata[0])->children->len > 0
-                               : S_ISDIR(old.st.st_mode));
+  if (old.error != 0)
+    return FALSE;
+  const QfsRestoreNode *node = rollback->nodes != NULL ? rollback->nodes->pdata[0] : NULL;
+  const gboolean is_tree = node != NULL ? node->children->len > 0 : S_ISDIR(old.st.st_mode);
   if (is_tree || !qfs_name_is_taken(rollback->live, name))
     return FALSE;
   cli_refuse(cli_code(EEXIST), CLI_REASON_NAME_TAKEN,

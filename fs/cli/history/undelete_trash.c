@@ -1,6 +1,14 @@
-/* undelete_trash.c - takes the files of `quorumfs undelete` from the trash, or asks which are meant. */
+/* undelete_trash.c - takes the files of `quorumfs undelete` from the trash, or asks which are meant.
+ *
+ * The command loads the rows (trash/load.h), chooses the deletion to go back to (trash/start.h), and selects
+ * the entry of each name (trash/select.h).
+ *
+ * If the trash may have lost a newer version of a file, the command only offers the one that it has. If
+ * a lost file was deleted after the restore point, or up to ten seconds before it, the command restores
+ * the rest, names the loss and exits with 1. So it does if the first part of the removal may have
+ * expired, or if one process deleted a journal and then its database.
+ */
 #include "fs/cli/common/control_files.h"
-#include "fs/cli/history/trash/restore_points.h"
 #include "fs/cli/history/undelete_private.h"
 #include "fs/cli/history/when/offers.h"
 #include "fs/util/shell.h"
@@ -18,10 +26,10 @@ static const char *why_not_kept(const Undelete *u, const QfsDeleted *node) {
     return " (the trash is disabled by history=0)";
   if (qfs_deleted_lost(node) != NULL)
     return " (history was shortened, or had no space for it; see 'quorumfs status')";
-  return !u->history.is_multihost && (cli_number(status, "history_shortened_snapshots") > 0 ||
-                                      cli_number(status, "history_budget_bytes") == 0)
-             ? " (history was shortened to save disk space; see 'quorumfs status')"
-             : " (it has expired, or was not deleted)";
+  if (!u->history.is_multihost && (cli_number(status, "history_shortened_snapshots") > 0 ||
+                                   cli_number(status, "history_budget_bytes") == 0))
+    return " (history was shortened to save disk space; see 'quorumfs status')";
+  return " (it has expired, or was not deleted)";
 }
 
 static int fail_not_in_trash(const Undelete *u, const QfsDeleted *node) {
@@ -62,11 +70,11 @@ static void offer(const Undelete *u, const QfsRestorePoint *start, CliOffers *of
   g_autoptr(GString) words = g_string_new(NULL);
   json_t *names = json_array();
   guint count = 0, lost = 0;
-  for (guint i = 0; i < u->points->len; i++) {
-    const QfsRestorePoint *m = &g_array_index(u->points, QfsRestorePoint, i);
+  for (guint i = 0; i < u->start.points->len; i++) {
+    const QfsRestorePoint *m = &g_array_index(u->start.points, QfsRestorePoint, i);
     if (!is_in_removal(m, start))
       continue;
-    lost += (guint)qfs_record_is_loss(m->row);
+    lost += (guint)qfs_trash_row_is_loss(m->row);
     if (++count > SAMPLE_NAMES || qfs_name_is_range(m->node->name))
       continue;
     g_autofree char *key = qfs_deleted_path(m->node, "");
@@ -76,28 +84,28 @@ static void offer(const Undelete *u, const QfsRestorePoint *start, CliOffers *of
     g_string_append_printf(words, " %s", word);
     json_array_append_new(names, qfs_json_string(name));
   }
-  g_autofree char *at = qfs_deleted_source(start->node, start->row),
+  g_autofree char *at = qfs_trash_row_name(start->row),
                   *what = g_strdup_printf("deleted %u:%s%s%s", count, words->str,
                                           count > SAMPLE_NAMES ? " ..." : "",
                                           lost > 0 ? " (not all were kept)" : "");
-  json_t *choice = cli_offer(offers, &u->history, at, undelete_time_of(start->row), what);
+  json_t *choice = cli_offer(offers, &u->history, at, qfs_trash_row_time_s(start->row), what);
   qfs_json_set_number(choice, "deletions", count);
   qfs_json_set_number(choice, "lost", lost);
   json_object_set_new(choice, "names", names);
 }
 
 static int ask(const Undelete *u, GPtrArray *starts) {
-  g_ptr_array_sort_with_data(starts, likelier_first, u->points);
+  g_ptr_array_sort_with_data(starts, likelier_first, u->start.points);
   g_auto(CliOffers) offers = cli_offers_new();
   for (guint i = 0; i < starts->len; i++)
     offer(u, starts->pdata[i], &offers);
   return cli_offers_fail(&offers, &u->history, "nothing was changed; choose a moment:");
 }
 
-static int fail_as_outdated(const Undelete *u, const QfsRecord *entry) {
+static int fail_as_outdated(const Undelete *u, const QfsTrashRow *entry) {
   g_auto(CliOffers) offers = cli_offers_new();
-  g_autofree char *at = qfs_deleted_source(u->top, entry);
-  cli_offer(&offers, &u->history, at, undelete_time_of(entry), "deleted");
+  g_autofree char *at = qfs_trash_row_name(entry);
+  cli_offer(&offers, &u->history, at, qfs_trash_row_time_s(entry), "deleted");
   return cli_offers_fail(
       &offers, &u->history,
       "nothing was changed, because a later file there may have been renamed, or "
@@ -107,50 +115,17 @@ static int fail_as_outdated(const Undelete *u, const QfsRecord *entry) {
 
 /* ---- Restoring ---- */
 
-/* Sets u->first for a tree, unless it has no such restore point. `at` may be NULL. Returns an exit status. */
-static int choose_restore_point(Undelete *u, const char *at) {
-  const GArray *points = u->points = qfs_restore_points_find(u->top, u->into == NULL);
-  const QfsRestorePoint *point =
-      at != NULL ? qfs_restore_points_lookup(points, at) : qfs_restore_points_only_run(points);
-  if (point == NULL && at == NULL && points->len > 0) {
-    g_autoptr(GPtrArray) offers = qfs_restore_points_offer(points);
-    if (offers->len > 0)
-      return ask(u, offers);
-    /* Nothing is missing, so this only reports the names that are in use again. */
-    point = g_array_index(points, QfsRestorePoint, points->len - 1).run;
-  }
-  if (point != NULL) /* The directory's own entry stands for the run that has removed it. */
-    u->first = point->node == u->top ? point->run->row : point->row;
-  return CLI_OK;
-}
-
-static int restore_deleted(Undelete *u, QfsDeleted *top, const CliState *entry) {
-  const gboolean is_file = top->live != NULL && top->live->kind != QFS_KIND_DIRECTORY;
-  const char *at = entry->kind == CLI_STATE_TRASH ? entry->name : NULL;
-  const gboolean has_last = is_file || (top->live == NULL && qfs_deleted_lost(top) == NULL);
-  u->first = at != NULL ? qfs_timeline_entry(top, at) : has_last ? qfs_deleted_entry(top, 1) : NULL;
-  /* The user means the deleted file, and not one that its successor's saves have renamed over. */
-  for (guint i = 0; is_file && at == NULL && i < top->entries->len; i++)
-    if (!qfs_deleted_was_renamed_over(top, i))
-      u->first = top->entries->pdata[i];
-  if (top->live == NULL && u->first == NULL && at == NULL)
-    return fail_not_in_trash(u, top);
-  const gboolean is_tree =
-      u->first != NULL ? u->first->kind == QFS_KIND_DIRECTORY : at != NULL || !is_file;
-  if (is_tree && !u->all && choose_restore_point(u, at) != CLI_OK)
-    return CLI_FAILED;
-  if (u->all && is_tree)
-    u->first = NULL;
-  else if (u->first == NULL)
-    return at != NULL ? qfs_timeline_fail_absent(&u->history, entry)
-                      : undelete_fail_with_nothing_missing(u);
+/* Selects the files for u->start, and restores them. `is_named` says that the user has chosen the start. */
+static int restore_selection(Undelete *u, gboolean is_named) {
+  QfsDeleted *top = u->top;
+  const QfsTrashRow *first = u->start.first;
   for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
     g_autofree char *path = qfs_deleted_path(above, u->history.root);
     above->is_undeleted = g_hash_table_contains(u->summary->parents, path);
   }
-  g_auto(QfsRemoval) removal = qfs_deleted_select(top, u->first, u->into == NULL);
-  if (removal.may_be_outdated && at == NULL && u->first != NULL)
-    return fail_as_outdated(u, u->first);
+  g_auto(QfsRemoval) removal = qfs_deleted_select(top, first, u->into == NULL);
+  if (removal.may_be_outdated && !is_named && first != NULL)
+    return fail_as_outdated(u, first);
   u->removal = &removal;
   const int outcome = undelete_restore(u);
   u->removal = NULL;
@@ -160,19 +135,38 @@ static int restore_deleted(Undelete *u, QfsDeleted *top, const CliState *entry) 
   return outcome;
 }
 
-/* `entry` is the restore point that the user has named, or has CLI_STATE_NONE. */
+static int restore_deleted(Undelete *u, const CliState *entry) {
+  const char *at = entry->kind == CLI_STATE_TRASH ? entry->name : NULL;
+  const QfsStartRequest request = {.at = at, .all = u->all, .in_place = u->into == NULL};
+  u->start = qfs_start_choose(u->top, request);
+  switch (u->start.kind) {
+  case QFS_START_AT_ROW:
+  case QFS_START_ALL:
+    return restore_selection(u, at != NULL);
+  case QFS_START_AMBIGUOUS:
+    return ask(u, u->start.offers);
+  case QFS_START_NOT_IN_TRASH:
+    return fail_not_in_trash(u, u->top);
+  case QFS_START_NO_SUCH_ROW:
+    return qfs_timeline_fail_absent(&u->history, entry);
+  case QFS_START_NOTHING_MISSING:
+    return undelete_fail_with_nothing_missing(u);
+  }
+  g_assert_not_reached();
+}
+
 int undelete_from_trash(Undelete *u, const CliState *entry) {
   /* While this directory is open, the restored files cannot push the others out of the trash. */
   g_autofree char *name = qfs_trash_name(QFS_ROOT_NUMBER, 0);
   g_auto(CliFd) hold = cli_history_open(&u->history, name);
   if (hold < 0)
     return cli_history_fail(&u->history, u->history.path, errno);
-  QfsDeleted *top = u->top = qfs_deleted_load(&u->history, QFS_LOAD_TREE);
-  if (top == NULL)
+  u->top = qfs_deleted_load(&u->history, QFS_LOAD_TREE);
+  if (u->top == NULL)
     return CLI_FAILED;
   if (!u->list)
-    return restore_deleted(u, top, entry);
-  cli_undelete_list(&u->history, top, u->summary->paths);
+    return restore_deleted(u, entry);
+  undelete_list(&u->history, u->top, u->summary->paths);
   u->summary->has_result = TRUE;
   return CLI_OK;
 }

@@ -58,7 +58,8 @@
 #pragma once
 
 #include "fs/cli/history/common/compare.h"
-#include "fs/cli/history/trash/deleted.h"
+#include "fs/cli/history/common/history.h"
+#include "fs/cli/history/trash/select.h"
 
 #define QFS_HELD_MAX 10
 

@@ -54,24 +54,39 @@ static QfsRestorePoint *join(GTree *groups, QfsRestorePoint *point, guint proces
 static gint by_time(gconstpointer a, gconstpointer b) {
   const QfsRestorePoint *x = a, *y = b;
   return x->time_ns != y->time_ns ? compare(x->time_ns, y->time_ns)
-                                  : compare((gint64)x->row->seq, (gint64)y->row->seq);
+                                  : compare((gint64)x->row->until, (gint64)y->row->until);
+}
+
+/* Returns TRUE if the name is missing, or if `row` is a file other than the current one. A file that has
+ * been restored before has the same mtime. */
+static gboolean is_wanted(const QfsDeleted *node, const QfsTrashRow *row) {
+  if (qfs_deleted_is_missing(node))
+    return TRUE;
+  return !row->is_directory && row->modified_ns != node->live->attr.mtime_ns;
+}
+
+static void add_point(GArray *points, const QfsDeleted *node, const QfsTrashRow *row,
+                      gint64 named_ns) {
+  const QfsRestorePoint point = {.node = node,
+                                 .row = row,
+                                 .named_ns = named_ns,
+                                 .time_ns = row->time_ns,
+                                 .is_wanted = is_wanted(node, row)};
+  g_array_append_val(points, point);
 }
 
 static void add_points(GArray *points, const QfsDeleted *node) {
-  const guint entries = node->entries->len;
-  for (guint i = 0; !node->is_sidecar && i < entries + node->losses->len; i++) {
-    const QfsRecord *row = i < entries ? node->entries->pdata[i] : node->losses->pdata[i - entries];
-    const QfsRestorePoint point = {
-        .node = node,
-        .row = row,
-        .named_ns = i < entries ? qfs_deleted_named_ns(node, i) : row->attr.btime_ns,
-        .time_ns = qfs_trash_entry_time(row),
-        .is_wanted = qfs_deleted_is_missing(node) ||
-                     (row->kind != QFS_KIND_DIRECTORY && !S_ISDIR(row->attr.mode) &&
-                      row->attr.mtime_ns != node->live->attr.mtime_ns)};
-    if (qfs_trash_entry_extends_removal(row) &&
-        (i >= entries || !qfs_deleted_was_renamed_over(node, i)))
-      g_array_append_val(points, point);
+  if (node->is_sidecar)
+    return;
+  for (guint i = 0; i < node->entries->len; i++) {
+    const QfsTrashRow *entry = node->entries->pdata[i];
+    if (!entry->has_deadline && !qfs_deleted_was_renamed_over(node, i))
+      add_point(points, node, entry, qfs_deleted_named_ns(node, i));
+  }
+  for (guint i = 0; i < node->losses->len; i++) {
+    const QfsTrashRow *loss = node->losses->pdata[i];
+    if (loss->kind != QFS_ROW_EXPIRY_MARK)
+      add_point(points, node, loss, loss->born_ns);
   }
 }
 
@@ -88,8 +103,7 @@ GArray *qfs_restore_points_find(QfsDeleted *top, gboolean in_place) {
                    bursts = g_tree_new_full(by_process_and_start, NULL, g_free, NULL);
   FOR_EACH_POINT (point, points) {
     point->is_wanted |= wants_all;
-    point->run =
-        join(runs, point, qfs_trash_entry_process(point->row), point->named_ns, QFS_RUN_PAUSE_NS);
+    point->run = join(runs, point, point->row->process, point->named_ns, QFS_RUN_PAUSE_NS);
     /* A temporary file keeps a burst open only for as long as it has existed. */
     point->burst =
         join(bursts, point, 0, point->run != point ? point->run->burst->time_ns : point->named_ns,
@@ -104,28 +118,39 @@ GArray *qfs_restore_points_find(QfsDeleted *top, gboolean in_place) {
 
 const QfsRestorePoint *qfs_restore_points_lookup(const GArray *points, const char *id) {
   FOR_EACH_POINT (point, points) {
-    g_autofree char *source = qfs_deleted_source(point->node, point->row);
+    g_autofree char *source = qfs_trash_row_name(point->row);
     if (g_str_equal(source, id))
       return point;
   }
   return NULL;
 }
 
-const QfsRestorePoint *qfs_restore_points_only_run(const GArray *points) {
-  const QfsRestorePoint *first = NULL;
+/* A loss has no process, and so seldom joins a run. Returns TRUE if `point` is a loss that may be a part of
+ * the run from `start`, and whose name has no other file. The selection reports such a loss. */
+static gboolean is_reported_loss(const QfsRestorePoint *point, const QfsRestorePoint *start) {
+  if (!qfs_trash_row_is_loss(point->row) || point->node->entries->len > 0)
+    return FALSE;
+  if (point->row->is_directory)
+    return point->time_ns >= start->time_ns;
+  return point->time_ns > start->time_ns - QFS_REMOVAL_PAUSE_NS;
+}
+
+/* Returns the first point that is an entry, or else the first loss. */
+static const QfsRestorePoint *first_point(const GArray *points) {
+  g_assert(points->len > 0);
   FOR_EACH_POINT (point, points) {
-    if (first == NULL || (qfs_record_is_loss(first->row) && !qfs_record_is_loss(point->row)))
-      first = point;
+    if (!qfs_trash_row_is_loss(point->row))
+      return point;
   }
-  const QfsRestorePoint *start = first != NULL ? first->run : NULL;
+  return &g_array_index(points, QfsRestorePoint, 0);
+}
+
+const QfsRestorePoint *qfs_restore_points_only_run(const GArray *points) {
+  if (points->len == 0)
+    return NULL;
+  const QfsRestorePoint *start = first_point(points)->run;
   FOR_EACH_POINT (point, points) {
-    /* A loss has no process. The selection reports it if it may be a part of the run, and its name has no
-     * other file. */
-    const gboolean is_reported =
-        qfs_record_is_loss(point->row) && point->node->entries->len == 0 &&
-        point->time_ns >=
-            start->time_ns - (S_ISDIR(point->row->attr.mode) ? 0 : QFS_REMOVAL_PAUSE_NS - 1);
-    if (point->run != start && !is_reported)
+    if (point->run != start && !is_reported_loss(point, start))
       return NULL;
   }
   return start;
@@ -153,7 +178,7 @@ GPtrArray *qfs_restore_points_offer(const GArray *points) {
   const QfsRestorePoint *lost = NULL;
   GPtrArray *offers = g_ptr_array_new();
   FOR_EACH_POINT (point, points) {
-    if (qfs_record_is_loss(point->row) && S_ISDIR(point->row->attr.mode))
+    if (qfs_trash_row_is_loss(point->row) && point->row->is_directory)
       lost = point;
     if (size_of(point) > 0 || (point == lost && point->is_wanted))
       g_ptr_array_add(offers, point);

@@ -1,7 +1,7 @@
 /* restore_points.h - finds the restore points to which `undelete DIR` could return.
  *
  * Each deletion gives a *restore point*, the time just before it, which alone defines what is
- * restored (deleted.h). Sidecars, keys that expire and files that were renamed over give none.
+ * restored (select.h). Sidecars, keys that expire and files that were renamed over give none.
  *
  * A *run* is the deletions by one process, without a pause of QFS_RUN_PAUSE_NS, of files that existed when
  * it began. Deleting a younger file does not end it. All unknown processes count as one. A *burst* joins
@@ -21,7 +21,7 @@
 typedef struct QfsRestorePoint QfsRestorePoint;
 struct QfsRestorePoint {
   const QfsDeleted *node;
-  const QfsRecord *row;         /* The entry or loss. */
+  const QfsTrashRow *row;       /* The entry or loss. */
   gint64 named_ns, time_ns;     /* From when until when the file had its name. */
   gboolean is_wanted;           /* The name is missing, or has another file. */
   QfsRestorePoint *run, *burst; /* The first deletions of those that this one belongs to. */
@@ -31,7 +31,7 @@ struct QfsRestorePoint {
 /* Returns a new array of the QfsRestorePoints at and below `top`, oldest first, which point into that tree. If
  * nothing is missing and the files are not restored `in_place`, all names are wanted. */
 GArray *qfs_restore_points_find(QfsDeleted *top, gboolean in_place);
-/* Returns the restore point whose qfs_deleted_source is `id`, or NULL. */
+/* Returns the restore point whose qfs_trash_row_name is `id`, or NULL. */
 const QfsRestorePoint *qfs_restore_points_lookup(const GArray *points, const char *id);
 /* Returns the start of the run that has made all deletions, or NULL if there are several runs or none. */
 const QfsRestorePoint *qfs_restore_points_only_run(const GArray *points);

@@ -1,93 +1,9 @@
-/* select.c - selects a removal. See deleted.h. */
-#include "cluster/hybrid_clock.h"
-#include "fs/cli/history/trash/trash_private.h"
+/* select.c - selects the entry of each name. select.h lists the rules. */
+#include "fs/cli/history/trash/select_private.h"
 
-/* A loss has no process, so one shortly before the moment counts too. */
-static gboolean affects(const Selection *selection, const QfsRecord *loss) {
-  if (qfs_is_expiry_mark(loss))
-    return selection->first != NULL && selection->time_ns <= qfs_trash_entry_time(loss) &&
-           (loss->attr.btime_ns == 1 || selection->first->attr.btime_ns <= loss->attr.btime_ns);
-  return qfs_trash_entry_time(loss) > selection->time_ns - QFS_REMOVAL_PAUSE_NS;
-}
+/* ---- The result ---- */
 
-/* Returns the oldest entry that existed at `time_ns`, or NULL. A returning directory brings only its own. */
-static const QfsRecord *entry_at(const QfsDeleted *node, gint64 time_ns) {
-  const QfsRecord *home = node->parent->chosen;
-  for (guint i = 0; i < node->entries->len; i++) {
-    const QfsRecord *entry = node->entries->pdata[i];
-    if (time_ns <= qfs_trash_entry_time(entry) && qfs_deleted_named_ns(node, i) <= time_ns &&
-        (home == NULL || home == home_of(node->parent, entry)))
-      return entry;
-  }
-  return NULL;
-}
-
-/* Returns TRUE if the lost file may have had its name at the moment, and not `entry`, which may be NULL. */
-static gboolean may_have_existed(const Selection *selection, const QfsRecord *loss,
-                                 const QfsRecord *entry) {
-  return (is_range(loss) || loss->attr.btime_ns <= selection->time_ns) &&
-         (entry == NULL ||
-          (is_later(entry, loss) && qfs_trash_entry_time(loss) >= selection->time_ns));
-}
-
-/* A file that was renamed over may leave no loss when later ones displace it. Returns TRUE if `entry` may
- * have got its name after `time_ns`, when such a file had it. A rename sets the ctime. */
-static gboolean may_follow_displaced(const QfsDeleted *node, const QfsRecord *entry,
-                                     gint64 time_ns) {
-  const QfsAttr *attr = &entry->attr;
-  if (is_directory(entry) || node->entries->len < QFS_TRASH_PER_NAME || attr->ctime_ns <= time_ns ||
-      MAX(attr->btime_ns, attr->ctime_ns) > qfs_trash_entry_time(entry))
-    return FALSE;
-  gboolean is_saved_by_rename = FALSE;
-  for (guint i = 0; i < node->entries->len; i++) {
-    if (!qfs_deleted_was_renamed_over(node, i))
-      continue;
-    const gint64 renamed_ns = qfs_trash_entry_time(node->entries->pdata[i]);
-    if (attr->btime_ns <= renamed_ns && renamed_ns <= time_ns)
-      return FALSE; /* It is the file of that rename. */
-    /* Earlier renames say nothing about a file that existed at the moment. */
-    is_saved_by_rename |= renamed_ns > time_ns || attr->btime_ns > time_ns;
-  }
-  return is_saved_by_rename;
-}
-
-/* Returns TRUE if `entry` was created after `time_ns`. A birth after the deletion proves nothing. */
-static gboolean is_born_after(const QfsRecord *entry, gint64 time_ns) {
-  return entry->attr.btime_ns > time_ns && entry->attr.btime_ns <= qfs_trash_entry_time(entry);
-}
-
-/* Returns the entry to restore at `node`, or NULL, and notes if the trash may have lost it. */
-static const QfsRecord *choose_entry(Selection *selection, QfsDeleted *node) {
-  const QfsRecord *first = selection->first;
-  if (node == selection->top &&
-      (qfs_trash_entry_is_replaced(first) || g_ptr_array_find(node->entries, first, NULL)))
-    return first;
-  const gboolean is_missing = qfs_deleted_is_missing(node);
-  const QfsRecord *entry = first != NULL ? entry_at(node, selection->time_ns)
-                           : is_missing && qfs_deleted_lost(node) == NULL
-                               ? qfs_deleted_entry(node, 1)
-                               : NULL;
-  if (first != NULL && entry != NULL && (is_missing || !selection->in_place) &&
-      may_follow_displaced(node, entry, selection->time_ns)) {
-    g_ptr_array_add(selection->result.lost, node);
-    return NULL;
-  }
-  if (first != NULL && entry != NULL && is_born_after(entry, selection->time_ns))
-    entry = NULL;
-  for (guint i = 0; i < node->losses->len; i++) {
-    const QfsRecord *loss = node->losses->pdata[i];
-    const gboolean is_needed = first != NULL
-                                   ? may_have_existed(selection, loss, entry)
-                                   : S_ISDIR(loss->attr.mode) || (is_missing && entry == NULL);
-    if (is_needed && affects(selection, loss)) {
-      g_ptr_array_add(selection->result.lost, node);
-      break;
-    }
-  }
-  return entry;
-}
-
-void restore_node_free(gpointer data) {
+static void restore_node_free(gpointer data) {
   QfsRestoreNode *node = data;
   g_free(node->source);
   g_clear_pointer(&node->children, g_ptr_array_unref);
@@ -95,157 +11,27 @@ void restore_node_free(gpointer data) {
   g_free(node);
 }
 
+GPtrArray *qfs_restore_nodes_new(void) {
+  return g_ptr_array_new_with_free_func(restore_node_free);
+}
+
 static guint64 ino_of(const QfsRecord *directory) {
   return directory->attr.own_number != 0 ? directory->attr.own_number : directory->number;
 }
 
-/* Adds `entry`, or the current file if that is NULL, and returns the new node, borrowed. Takes
- * ownership of `children`, which may be NULL for a sidecar. */
-QfsRestoreNode *add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
-                         GPtrArray *children) {
-  const QfsRestoreNode added = {
-      .origin = node,
-      .entry = entry,
-      .source = entry != NULL ? qfs_deleted_source(node, entry) : NULL,
-      .link = qfs_record_is_link(entry) ? entry->number : 0,
-      .ino = entry == NULL && is_directory(node->live) ? ino_of(node->live) : 0,
-      .children = children};
-  g_ptr_array_add(nodes, g_memdup2(&added, sizeof added));
-  return nodes->pdata[nodes->len - 1];
-}
-
-/* Returns TRUE if the name `node` is free, and no tombstone proves that its removal has made `entry`. A
- * rename removes a name without making an entry. */
-static gboolean may_have_left_later(const QfsDeleted *node, const QfsRecord *entry) {
-  return node->live == NULL && entry != NULL &&
-         (node->tombstone == NULL || node->tombstone->attr.ctime_ns != qfs_trash_entry_time(entry));
-}
-
-gboolean qfs_deleted_may_be_foreign(const QfsDeleted *node, const QfsRecord *entry) {
-  guint64 floor = 0;
-  for (const QfsDeleted *above = node->parent; above != NULL; above = above->parent)
-    for (guint n = above->is_undeleted ? 1 : 0; n <= above->entries->len; n++) {
-      const QfsRecord *record = n == 0 ? above->live : qfs_deleted_entry(above, n);
-      if (n > 0 && record->kind == QFS_KIND_SYMLINK && record->seq > entry->seq)
-        return TRUE; /* The path has led elsewhere since. */
-      floor = MAX(floor, is_directory(record) ? record->digest : 0);
-    }
-  const QfsRecord *last = node->live != NULL ? node->live : node->tombstone;
-  /* A timestamp over an hour after the entry may have been chosen by a user, and proves nothing. */
-  const gint64 limit_ms = (qfs_trash_entry_time(entry) / 1000 + G_TIME_SPAN_HOUR) / 1000;
-  return floor != 0 && (last == NULL || last->timestamp < floor ||
-                        (gint64)(last->timestamp >> QFS_CLOCK_MS_SHIFT) > limit_ms);
-}
-
-static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes);
-
-static void select_children(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
-  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at))
-    select_node(selection, g_tree_node_value(at), nodes);
-}
-
-static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
-  if (node->is_sidecar) {
-    withhold(&selection->result, node);
-    return;
+QfsRestoreNode *qfs_restore_nodes_add(GPtrArray *nodes, const QfsDeleted *node,
+                                      const QfsTrashRow *entry) {
+  QfsRestoreNode *added = g_new(QfsRestoreNode, 1);
+  *added = (QfsRestoreNode){.origin = node, .entry = entry};
+  if (entry != NULL) {
+    g_assert(!qfs_trash_row_is_loss(entry));
+    added->source = qfs_trash_row_name(entry);
+    added->link = qfs_record_is_link(entry->file) ? entry->file->number : 0;
+  } else if (qfs_deleted_has_live_directory(node)) {
+    added->ino = ino_of(node->live);
   }
-  const QfsRecord *entry = choose_entry(selection, node), *newest = qfs_deleted_entry(node, 1);
-  /* --into creates the directory, and so can give it the protection of the deleted one. */
-  if (selection->first == NULL && is_directory(node->live) && is_directory(newest) &&
-      !grants_no_more(node->live, newest))
-    entry = newest;
-  if (entry != NULL && is_exposed(selection, node, entry)) {
-    if (!selection->in_place || node->live == NULL) {
-      g_ptr_array_add(selection->result.exposed, node);
-      return;
-    }
-    entry = NULL;
-  }
-  node->chosen = entry;
-  selection->result.may_be_outdated |= may_have_left_later(node, entry);
-  if (entry != NULL && (node->live == NULL || !selection->in_place))
-    selection->result.may_be_outdated |= qfs_deleted_may_be_foreign(node, entry);
-  node->destination =
-      entry == NULL || (selection->in_place && is_directory(node->live)) ? node->live : entry;
-  g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func(restore_node_free);
-  if (is_directory(entry != NULL ? entry : node->live))
-    select_children(selection, node, children);
-  if (entry != NULL || children->len > 0)
-    add_node(nodes, node, entry, g_steal_pointer(&children))->sidecars =
-        select_sidecars(selection, node, entry);
-}
-
-/* Chooses the current directory for each ancestor of `top`, or else the last deleted one. */
-static void choose_ancestors(QfsDeleted *top) {
-  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
-    above->destination = above->live;
-    for (guint n = above->entries->len; n > 0 && !is_directory(above->live); n--)
-      if (is_directory(qfs_deleted_entry(above, n)))
-        above->destination = qfs_deleted_entry(above, n);
-  }
-}
-
-static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
-  for (const QfsDeleted *above = top->parent; above->parent != NULL; above = above->parent) {
-    const QfsRecord *entry = above->destination != above->live ? above->destination : NULL;
-    GPtrArray *children = removal->nodes;
-    removal->nodes = g_ptr_array_new_with_free_func(restore_node_free);
-    add_node(removal->nodes, above, entry, children);
-  }
-}
-
-/* Returns TRUE if `range` may stand for a deletion of the file `top` after the selected last entry. A range
- * that summarizes losses cannot (cluster/trash_losses.h). */
-static gboolean may_hide_last(const Selection *selection, const QfsDeleted *top,
-                              const QfsRecord *range) {
-  const QfsRecord *last = qfs_deleted_entry(top, 1);
-  return (qfs_is_expiry_mark(range) || qfs_is_advance_range(range)) && top->live == NULL &&
-         last != NULL && !is_directory(last) &&
-         (selection->first == NULL || selection->first == last) && last->seq <= range->seq;
-}
-
-/* Notes the ranges outside the tree that may stand for a part of it. */
-static void note_losses_above(Selection *selection, const QfsDeleted *top) {
-  const gboolean has_parts = top->was_directory || is_directory(top->live) || top->is_database;
-  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
-    QfsDeleted *const nodes[] = {g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY),
-                                 g_tree_lookup(above->children, QFS_RANGE_OF_STORE)};
-    for (guint i = 0; i < G_N_ELEMENTS(nodes); i++)
-      for (guint k = 0; nodes[i] != NULL && k < nodes[i]->losses->len; k++) {
-        const QfsRecord *loss = nodes[i]->losses->pdata[k];
-        if (!affects(selection, loss))
-          continue;
-        selection->result.may_be_outdated |= may_hide_last(selection, top, loss);
-        if (has_parts && !g_ptr_array_find(selection->result.lost, nodes[i], NULL))
-          g_ptr_array_add(selection->result.lost, nodes[i]);
-      }
-  }
-}
-
-QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *first, gboolean in_place) {
-  Selection selection = {.top = top,
-                         .first = first,
-                         .time_ns = first != NULL ? qfs_trash_entry_time(first) : 0,
-                         .in_place = in_place,
-                         .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
-                                    .lost = g_ptr_array_new(),
-                                    .uncertain = g_ptr_array_new(),
-                                    .exposed = g_ptr_array_new(),
-                                    .withheld = g_ptr_array_new_with_free_func(restore_node_free),
-                                    .sidecars = g_hash_table_new(NULL, NULL)}};
-  if (in_place)
-    choose_ancestors(top);
-  selection.result.may_be_outdated = may_have_left_later(top, qfs_deleted_entry(top, 1));
-  for (const QfsDeleted *above = top->parent; above != NULL; above = above->parent)
-    selection.result.may_be_outdated |= may_have_left_later(above, qfs_deleted_entry(above, 1));
-  note_losses_above(&selection, top);
-  (top->parent != NULL ? select_node : select_children)(&selection, top, selection.result.nodes);
-  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++)
-    if (top->sidecars[kind] != NULL)
-      withhold(&selection.result, top->sidecars[kind]);
-  if (in_place && top->parent != NULL && selection.result.nodes->len > 0)
-    add_ancestors(&selection.result, top);
-  return selection.result;
+  g_ptr_array_add(nodes, added);
+  return added;
 }
 
 void qfs_removal_clear(QfsRemoval *removal) {
@@ -255,4 +41,264 @@ void qfs_removal_clear(QfsRemoval *removal) {
   g_ptr_array_unref(removal->exposed);
   g_ptr_array_unref(removal->withheld);
   g_hash_table_unref(removal->sidecars);
+}
+
+/* ---- Losses ---- */
+
+/* Returns TRUE if `loss` is recent enough to stand for a part of the selected removal. */
+static gboolean affects(const Selection *selection, const QfsTrashRow *loss) {
+  if (loss->kind == QFS_ROW_EXPIRY_MARK) {
+    /* A file that was born after the expired deletion is not a part of the same removal. */
+    return selection->first != NULL && selection->moment_ns <= loss->time_ns &&
+           selection->first->born_ns <= loss->expired_ns;
+  }
+  /* A loss has no process, so one shortly before the moment counts too. */
+  return loss->time_ns > selection->moment_ns - QFS_REMOVAL_PAUSE_NS;
+}
+
+/* Returns TRUE if the lost file may have had its name at the moment, and not `entry`, which may be NULL. */
+static gboolean may_have_existed(const Selection *selection, const QfsTrashRow *loss,
+                                 const QfsTrashRow *entry) {
+  if (loss->kind == QFS_ROW_LOST && loss->born_ns > selection->moment_ns)
+    return FALSE;
+  if (entry == NULL)
+    return TRUE;
+  return qfs_trash_row_is_later(entry, loss) && loss->time_ns >= selection->moment_ns;
+}
+
+/* Returns TRUE if `range` may stand for a deletion of the file `top` after its last entry, which is
+ * selected. A QFS_ROW_RANGE cannot, because it never takes in the first loss after an entry
+ * (cluster/trash_losses.h). */
+static gboolean may_hide_last(const Selection *selection, const QfsTrashRow *range) {
+  if (range->kind != QFS_ROW_ADVANCE_RANGE && range->kind != QFS_ROW_EXPIRY_MARK)
+    return FALSE;
+  const QfsTrashRow *last = qfs_deleted_entry(selection->top, 1);
+  if (selection->top->live != NULL || last == NULL || last->is_directory)
+    return FALSE;
+  const gboolean is_selected = selection->first == NULL || selection->first == last;
+  return is_selected && last->until <= range->until;
+}
+
+/* Notes the ranges of `node`, which lies outside the selected tree, if they may stand for a part of it. */
+static void note_ranges(Selection *selection, QfsDeleted *node) {
+  const QfsDeleted *top = selection->top;
+  gboolean is_affected = FALSE;
+  for (guint i = 0; node != NULL && i < node->losses->len; i++) {
+    const QfsTrashRow *range = node->losses->pdata[i];
+    if (!affects(selection, range))
+      continue;
+    is_affected = TRUE;
+    selection->result.may_be_outdated |= may_hide_last(selection, range);
+  }
+  const gboolean has_parts =
+      top->was_directory || qfs_deleted_has_live_directory(top) || top->is_database;
+  if (is_affected && has_parts)
+    g_ptr_array_add(selection->result.lost, node);
+}
+
+/* ---- The entry of one name ---- */
+
+/* Returns the oldest entry that had the name at `moment_ns`, or NULL. */
+static const QfsTrashRow *entry_at(const QfsDeleted *node, gint64 moment_ns) {
+  const QfsTrashRow *returning_parent = node->parent->chosen;
+  for (guint i = 0; i < node->entries->len; i++) {
+    const QfsTrashRow *entry = node->entries->pdata[i];
+    if (entry->time_ns < moment_ns || qfs_deleted_named_ns(node, i) > moment_ns)
+      continue;
+    if (returning_parent == NULL || returning_parent == qfs_deleted_home(node->parent, entry).entry)
+      return entry;
+  }
+  return NULL;
+}
+
+/* An editor that saves by renaming soon fills the places of a name, and the files that it pushes out of the
+ * trash leave no loss. Returns TRUE if such a file may have had the name at `moment_ns`, and not `entry`. */
+static gboolean may_follow_displaced(const QfsDeleted *node, const QfsTrashRow *entry,
+                                     gint64 moment_ns) {
+  if (entry->is_directory || node->entries->len < QFS_TRASH_PER_NAME)
+    return FALSE;
+  /* A rename sets the ctime, so this file has had its name since the moment. */
+  if (entry->changed_ns <= moment_ns)
+    return FALSE;
+  /* Times after the deletion were dated by another clock, and prove nothing. */
+  if (MAX(entry->born_ns, entry->changed_ns) > entry->time_ns)
+    return FALSE;
+  gboolean is_saved_by_rename = FALSE;
+  for (guint i = 0; i < node->entries->len; i++) {
+    if (!qfs_deleted_was_renamed_over(node, i))
+      continue;
+    const gint64 renamed_ns = ((const QfsTrashRow *)node->entries->pdata[i])->time_ns;
+    if (entry->born_ns <= renamed_ns && renamed_ns <= moment_ns)
+      return FALSE; /* That rename gave `entry` its name, before the moment. */
+    /* Earlier renames say nothing about a file that existed at the moment. */
+    is_saved_by_rename |= renamed_ns > moment_ns || entry->born_ns > moment_ns;
+  }
+  return is_saved_by_rename;
+}
+
+/* Returns TRUE if `entry` was created after `moment_ns`. A birth after the deletion proves nothing. */
+static gboolean is_born_after(const QfsTrashRow *entry, gint64 moment_ns) {
+  return entry->born_ns > moment_ns && entry->born_ns <= entry->time_ns;
+}
+
+/* Returns the entry that `node` had at the moment, or NULL, and notes if the trash may have lost it. */
+static const QfsTrashRow *choose_at_moment(Selection *selection, QfsDeleted *node) {
+  const QfsTrashRow *first = selection->first;
+  if (node == selection->top &&
+      (first->kind == QFS_ROW_REPLACED || g_ptr_array_find(node->entries, first, NULL)))
+    return first;
+  const QfsTrashRow *entry = entry_at(node, selection->moment_ns);
+  const gboolean can_return = qfs_deleted_is_missing(node) || !selection->in_place;
+  if (entry != NULL && can_return && may_follow_displaced(node, entry, selection->moment_ns)) {
+    g_ptr_array_add(selection->result.lost, node);
+    return NULL;
+  }
+  if (entry != NULL && is_born_after(entry, selection->moment_ns))
+    entry = NULL;
+  for (guint i = 0; i < node->losses->len; i++) {
+    const QfsTrashRow *loss = node->losses->pdata[i];
+    if (affects(selection, loss) && may_have_existed(selection, loss, entry)) {
+      g_ptr_array_add(selection->result.lost, node);
+      break;
+    }
+  }
+  return entry;
+}
+
+/* Returns the last entry of `node` if that is missing, or NULL, and notes if the trash has lost something. */
+static const QfsTrashRow *choose_last(Selection *selection, QfsDeleted *node) {
+  const QfsTrashRow *last = qfs_deleted_entry(node, 1);
+  const gboolean is_missing = qfs_deleted_is_missing(node),
+                 has_last = last != NULL && qfs_deleted_lost(node) == NULL;
+  for (guint i = 0; i < node->losses->len; i++) {
+    const QfsTrashRow *loss = node->losses->pdata[i];
+    /* Even an earlier directory may have had files that no later one has. */
+    const gboolean is_needed = loss->is_directory || (is_missing && !has_last);
+    if (is_needed && affects(selection, loss)) {
+      g_ptr_array_add(selection->result.lost, node);
+      break;
+    }
+  }
+  /* --into creates the directory, and so can give it the protection of the deleted one. */
+  if (qfs_deleted_has_live_directory(node) && last != NULL && last->is_directory &&
+      !qfs_exposure_grants_no_more(node->live, last->file))
+    return last;
+  return is_missing && has_last ? last : NULL;
+}
+
+/* Returns TRUE if the name `node` is free, and no tombstone proves that its removal has made `entry`, which
+ * may be NULL. A rename removes a name without making an entry. */
+static gboolean may_have_left_later(const QfsDeleted *node, const QfsTrashRow *entry) {
+  if (node->live != NULL || entry == NULL)
+    return FALSE;
+  return node->tombstone == NULL || node->tombstone->attr.ctime_ns != entry->time_ns;
+}
+
+/* ---- The tree ---- */
+
+static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes);
+
+static void select_children(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
+  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at))
+    select_node(selection, g_tree_node_value(at), nodes);
+}
+
+/* Adds `node` to `nodes` if it or anything below it returns. */
+static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
+  g_assert(node->parent != NULL);
+  if (node->is_sidecar) { /* Its database sorts before it, and so has had its turn. */
+    qfs_sidecars_withhold(selection, node);
+    return;
+  }
+  const gboolean has_free_place = node->live == NULL || !selection->in_place;
+  const QfsTrashRow *entry =
+      selection->first != NULL ? choose_at_moment(selection, node) : choose_last(selection, node);
+  if (entry != NULL && qfs_exposure_threatens(selection, node, entry)) {
+    if (has_free_place) {
+      g_ptr_array_add(selection->result.exposed, node);
+      return;
+    }
+    entry = NULL;
+  }
+  selection->result.may_be_outdated |= may_have_left_later(node, entry);
+  if (entry != NULL && has_free_place)
+    selection->result.may_be_outdated |= qfs_deleted_may_be_foreign(node, entry);
+
+  const gboolean keeps_directory = selection->in_place && qfs_deleted_has_live_directory(node);
+  node->chosen = entry;
+  node->destination = entry == NULL || keeps_directory ? node->live : entry->file;
+  const gboolean is_directory =
+      entry != NULL ? entry->is_directory : qfs_deleted_has_live_directory(node);
+  g_autoptr(GPtrArray) children = qfs_restore_nodes_new();
+  if (is_directory)
+    select_children(selection, node, children);
+  if (entry == NULL && children->len == 0)
+    return;
+  QfsRestoreNode *added = qfs_restore_nodes_add(nodes, node, entry);
+  added->children = g_steal_pointer(&children);
+  if (!is_directory)
+    added->sidecars = qfs_sidecars_select(selection, node, entry);
+}
+
+/* Returns the entry that must return for an ancestor of the selected path to be a directory again. That is
+ * its last deleted directory. Returns NULL if it is a directory now, or the trash has none. */
+static const QfsTrashRow *entry_of_ancestor(const QfsDeleted *ancestor) {
+  if (qfs_deleted_has_live_directory(ancestor))
+    return NULL;
+  const QfsTrashRow *entry;
+  for (guint n = 1; (entry = qfs_deleted_entry(ancestor, n)) != NULL; n++)
+    if (entry->is_directory)
+      return entry;
+  return NULL;
+}
+
+static void set_destinations_above(QfsDeleted *top) {
+  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
+    const QfsTrashRow *entry = entry_of_ancestor(above);
+    above->destination = entry != NULL ? entry->file : above->live;
+  }
+}
+
+static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
+  for (const QfsDeleted *above = top->parent; above->parent != NULL; above = above->parent) {
+    GPtrArray *children = removal->nodes;
+    removal->nodes = qfs_restore_nodes_new();
+    qfs_restore_nodes_add(removal->nodes, above, entry_of_ancestor(above))->children = children;
+  }
+}
+
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsTrashRow *first, gboolean in_place) {
+  g_assert(first != NULL || !in_place);
+  g_assert(!top->is_sidecar);
+  g_assert(first == NULL || first->kind != QFS_ROW_REPLACED ||
+           g_ptr_array_find(top->replaced, first, NULL));
+  Selection selection = {.top = top,
+                         .first = first,
+                         .moment_ns = first != NULL ? first->time_ns : 0,
+                         .in_place = in_place,
+                         .result = {.nodes = qfs_restore_nodes_new(),
+                                    .lost = g_ptr_array_new(),
+                                    .uncertain = g_ptr_array_new(),
+                                    .exposed = g_ptr_array_new(),
+                                    .withheld = qfs_restore_nodes_new(),
+                                    .sidecars = g_hash_table_new(NULL, NULL)}};
+  if (in_place)
+    set_destinations_above(top);
+  for (const QfsDeleted *node = top; node != NULL; node = node->parent)
+    selection.result.may_be_outdated |= may_have_left_later(node, qfs_deleted_entry(node, 1));
+  for (const QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
+    note_ranges(&selection, g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY));
+    note_ranges(&selection, g_tree_lookup(above->children, QFS_RANGE_OF_STORE));
+  }
+  if (top->parent == NULL) {
+    select_children(&selection, top, selection.result.nodes);
+    return selection.result;
+  }
+  select_node(&selection, top, selection.result.nodes);
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++)
+    if (top->sidecars[kind] != NULL)
+      qfs_sidecars_withhold(&selection, top->sidecars[kind]);
+  if (in_place && selection.result.nodes->len > 0)
+    add_ancestors(&selection.result, top);
+  return selection.result;
 }

@@ -11,21 +11,11 @@
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
-const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when) {
-  const QfsRecord *entry;
-  for (guint n = 1; (entry = qfs_deleted_version(node, n)) != NULL; n++) {
-    g_autofree char *source = qfs_deleted_source(node, entry);
-    if (strcmp(source, when) == 0)
-      break;
-  }
-  return entry;
-}
-
 /* A point at which the path can be looked up. */
 typedef struct {
-  CliState at;            /* Its kind is CLI_STATE_NONE for a loss. */
-  guint64 seq;            /* A snapshot's position, or the UNTIL of an entry. */
-  const QfsRecord *entry; /* Its entry or loss in the trash, or NULL. */
+  CliState at;              /* Its kind is CLI_STATE_NONE for a loss. */
+  guint64 seq;              /* A snapshot's position, or the UNTIL of an entry. */
+  const QfsTrashRow *entry; /* Its entry or loss in the trash, or NULL. */
 } State;
 
 static gint by_seq(gconstpointer a, gconstpointer b) {
@@ -34,9 +24,9 @@ static gint by_seq(gconstpointer a, gconstpointer b) {
                           : (x->entry != NULL) - (y->entry != NULL);
 }
 
-static void add_entry(GArray *states, CliState at, const QfsRecord *entry) {
-  at.time_s = qfs_trash_entry_time(entry) / NS_PER_S;
-  g_array_append_vals(states, &(State){at, entry->seq, entry}, 1);
+static void add_entry(GArray *states, CliState at, const QfsTrashRow *entry) {
+  at.time_s = qfs_trash_row_time_s(entry);
+  g_array_append_vals(states, &(State){at, entry->until, entry}, 1);
 }
 
 /* Returns a new array of the States, oldest first. */
@@ -47,9 +37,9 @@ static GArray *list_states(const CliHistory *history, const QfsDeleted *node) {
     const CliState at = cli_state_of_snapshot(json_array_get(snapshots, i));
     g_array_append_vals(states, &(State){at, at.id, NULL}, 1);
   }
-  const QfsRecord *entry;
+  const QfsTrashRow *entry;
   for (guint n = 1; (entry = qfs_deleted_version(node, n)) != NULL; n++) {
-    g_autofree char *name = qfs_deleted_source(node, entry);
+    g_autofree char *name = qfs_trash_row_name(entry);
     add_entry(states, cli_state_named(history, name), entry);
   }
   for (guint i = 0; i < node->losses->len; i++)
@@ -63,8 +53,12 @@ static GArray *list_states(const CliHistory *history, const QfsDeleted *node) {
 
 /* Returns the kind of change between two versions, or NULL if there is none. */
 static const char *change_between(const CliFile *before, const CliFile *after) {
-  if (before->error != 0 || after->error != 0)
-    return before->error == after->error ? NULL : after->error == 0 ? "added" : "removed";
+  if (before->error != 0 && before->error == after->error)
+    return NULL;
+  if (after->error != 0)
+    return "removed";
+  if (before->error != 0)
+    return "added";
   const QfsDifference difference = cli_file_compare(before, after);
   if (difference == QFS_CONTENT_DIFFERS ||
       (S_ISDIR(after->st.st_mode) && !qfs_same_time(before->st.st_mtim, after->st.st_mtim)))
@@ -75,12 +69,11 @@ static const char *change_between(const CliFile *before, const CliFile *after) {
 /* Returns the user who replaced the file of `previous` by `version`, provided that this was the last change
  * of `version`. Otherwise returns an unknown author. */
 static QfsAuthor replacer_of(const State *previous, const CliFile *version) {
-  const QfsRecord *entry = previous != NULL ? previous->entry : NULL;
+  const QfsTrashRow *entry = previous != NULL ? previous->entry : NULL;
   const struct timespec ctime = version->st.st_ctim;
-  const gboolean is_last_change =
-      entry != NULL && version->error == 0 &&
-      qfs_trash_entry_time(entry) == ctime.tv_sec * NS_PER_S + ctime.tv_nsec;
-  return qfs_remover_of(is_last_change ? entry : NULL);
+  const gboolean is_last_change = entry != NULL && version->error == 0 &&
+                                  entry->time_ns == ctime.tv_sec * NS_PER_S + ctime.tv_nsec;
+  return is_last_change ? entry->remover : (QfsAuthor){0};
 }
 
 /* `previous` is the last state before `state`, or NULL. */
@@ -88,7 +81,7 @@ static void add_row(GArray *rows, const CliFile *version, const char *change, co
                     const State *previous) {
   const gboolean exists = version->error == 0,
                  was_deleted = previous != NULL && previous->entry != NULL &&
-                               !qfs_trash_entry_is_replaced(previous->entry);
+                               previous->entry->kind != QFS_ROW_REPLACED;
   const gint64 removed_s = was_deleted ? previous->at.time_s : state->at.time_s;
   const gint64 time_s = exists ? version->st.st_ctim.tv_sec : removed_s;
   /* If the older row's snapshot is named after this second, a later state gives that row a clearer name. */
@@ -102,7 +95,7 @@ static void add_row(GArray *rows, const CliFile *version, const char *change, co
       .at = state->at,
       .database_at = exists && cli_file_is_database(version) ? state->at : (CliState){0},
       .time_s = time_s,
-      .remover = qfs_remover_of(!exists && was_deleted ? previous->entry : NULL),
+      .remover = !exists && was_deleted ? previous->entry->remover : (QfsAuthor){0},
       .replacer = replacer_of(previous, version),
       .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size : -1};
   g_array_prepend_val(rows, row);
@@ -190,21 +183,35 @@ char *qfs_timeline_mention_revisions(const CliHistory *history) {
                          path);
 }
 
-int qfs_timeline_fail_absent(const CliHistory *history, const CliState *state) {
+/* Returns an allocated clause that says where to find other versions of the path. */
+static char *mention_versions(const CliHistory *history) {
   int status;
   g_autoptr(GArray) rows = qfs_timeline_rows(history, &status);
   g_autofree char *path = qfs_shell_path(history->path);
-  g_autofree char *advice =
-      rows->len > 0           ? g_strdup_printf("'quorumfs log %s' lists its versions", path)
-      : history->is_multihost ? qfs_timeline_mention_revisions(history)
-                              : g_strdup("the store has no version of this path");
+  if (rows->len > 0)
+    return g_strdup_printf("'quorumfs log %s' lists its versions", path);
+  if (history->is_multihost)
+    return qfs_timeline_mention_revisions(history);
+  return g_strdup("the store has no version of this path");
+}
+
+static const char *absence_from(const CliState *state) {
+  switch (state->kind) {
+  case CLI_STATE_REVISION:
+    return "does not exist in revision ";
+  case CLI_STATE_SNAPSHOT:
+    return "does not exist in snapshot ";
+  case CLI_STATE_TRASH:
+    return "has no trash entry ";
+  default:
+    return "does not exist ";
+  }
+}
+
+int qfs_timeline_fail_absent(const CliHistory *history, const CliState *state) {
+  g_autofree char *advice = mention_versions(history);
   cli_refuse(CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION, "%s: %s %s%s; %s", history->command,
-             history->path,
-             state->kind == CLI_STATE_REVISION   ? "does not exist in revision "
-             : state->kind == CLI_STATE_SNAPSHOT ? "does not exist in snapshot "
-             : state->kind == CLI_STATE_TRASH    ? "has no trash entry "
-                                                 : "does not exist ",
-             state->name, advice);
+             history->path, absence_from(state), state->name, advice);
   return CLI_FAILED;
 }
 
@@ -214,11 +221,11 @@ char *qfs_timeline_mention_backup(const CliHistory *history) {
   backup.key = key;
   g_autoptr(QfsDeleted) node =
       qfs_name_is_valid(cli_name_of(key), NULL) ? qfs_deleted_load(&backup, QFS_LOAD_PATH) : NULL;
-  const QfsRecord *entry = node != NULL ? qfs_deleted_entry(node, 1) : NULL;
-  if (entry == NULL || entry->kind == QFS_KIND_DIRECTORY)
+  const QfsTrashRow *entry = node != NULL ? qfs_deleted_entry(node, 1) : NULL;
+  if (entry == NULL || entry->is_directory)
     return g_strdup("");
   g_autofree char *path = cli_path_word(history->root, key, FALSE),
-                  *time = cli_time_text(qfs_trash_entry_time(entry) / NS_PER_S);
+                  *time = cli_time_text(qfs_trash_row_time_s(entry));
   return g_strdup_printf("the trash has %s (deleted %s), which may be an editor's copy of the "
                          "previous version; ",
                          path, time);

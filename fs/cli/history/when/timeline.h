@@ -7,10 +7,7 @@
 #pragma once
 
 #include "fs/cli/history/common/state.h"
-#include "fs/cli/history/trash/deleted.h"
-
-/* Returns the entry of `node` that `when` names, or NULL. */
-const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when);
+#include "fs/cli/history/trash/load.h"
 
 typedef struct {
   /* "added", "changed", "attributes" or "removed". It is "added" only if an earlier state lacks the path. */

@@ -1,6 +1,7 @@
 /* when.c - resolves each form of WHEN. See when.h. */
 #include "fs/cli/history/when/when.h"
 #include "fs/cli/common/output.h"
+#include "fs/cli/history/trash/select.h"
 #include "fs/cli/history/when/offers.h"
 #include "fs/cli/history/when/state_at.h"
 
@@ -33,25 +34,24 @@ static int fail_without_previous(const CliHistory *history, const CliFile *live)
 /* Returns TRUE if the last change of the path has made `entry`. The times must be equal, because the hosts of
  * a store in etcd date other changes by their own clocks. */
 static gboolean is_from_last_change(const CliHistory *history, QfsDeleted *node,
-                                    const QfsRecord *entry, const CliFile *live) {
+                                    const QfsTrashRow *entry, const CliFile *live) {
   if (live->error == 0)
-    return live->st.st_ctim.tv_sec * NS_PER_S + live->st.st_ctim.tv_nsec ==
-           qfs_trash_entry_time(entry);
+    return live->st.st_ctim.tv_sec * NS_PER_S + live->st.st_ctim.tv_nsec == entry->time_ns;
   g_auto(QfsRemoval) removal = qfs_deleted_select(node, entry, TRUE);
-  return !qfs_trash_entry_is_replaced(entry) && qfs_deleted_lost(node) == NULL &&
+  return entry->kind != QFS_ROW_REPLACED && qfs_deleted_lost(node) == NULL &&
          !removal.may_be_outdated;
 }
 
 /* Returns the newest version in the trash that is no repeat of the current value, as far as the versions follow
  * each other without a gap. The store keeps a large value even if a put replaces it with the same bytes. */
-static const QfsRecord *skip_repeats(const CliHistory *history, QfsDeleted *node,
-                                     const CliFile *live) {
-  const QfsRecord *entry = qfs_deleted_version(node, 1);
-  for (guint n = 2; live->error == 0 && qfs_trash_entry_is_replaced(entry); n++) {
+static const QfsTrashRow *skip_repeats(const CliHistory *history, QfsDeleted *node,
+                                       const CliFile *live) {
+  const QfsTrashRow *entry = qfs_deleted_version(node, 1);
+  for (guint n = 2; live->error == 0 && entry->kind == QFS_ROW_REPLACED; n++) {
     g_auto(CliFile) old = qfs_deleted_find(history->store, node, entry);
-    const QfsRecord *earlier = qfs_deleted_version(node, n);
+    const QfsTrashRow *earlier = qfs_deleted_version(node, n);
     if (old.error != 0 || cli_file_compare(&old, live) == QFS_CONTENT_DIFFERS || earlier == NULL ||
-        qfs_trash_entry_time(earlier) != entry->attr.ctime_ns)
+        earlier->time_ns != entry->changed_ns)
       break;
     entry = earlier;
   }
@@ -64,8 +64,8 @@ static int use_previous(const CliHistory *history, const CliFile *live, CliState
   g_autoptr(QfsDeleted) node = qfs_deleted_load(history, QFS_LOAD_SIDECARS);
   if (node == NULL)
     return CLI_FAILED;
-  const QfsRecord *entry = qfs_deleted_version(node, 1);
-  const gboolean is_file = entry != NULL && entry->kind != QFS_KIND_DIRECTORY;
+  const QfsTrashRow *entry = qfs_deleted_version(node, 1);
+  const gboolean is_file = entry != NULL && !entry->is_directory;
   if (live->error == 0 ? S_ISDIR(live->st.st_mode) : entry != NULL && !is_file) {
     cli_refuse(CLI_CODE_NOT_FOUND, CLI_REASON_NO_VERSION,
                "%s: %s is not a file with a previous version; see 'quorumfs log'", history->command,
@@ -76,15 +76,15 @@ static int use_previous(const CliHistory *history, const CliFile *live, CliState
       qfs_deleted_may_be_foreign(node, entry))
     return fail_without_previous(history, live);
   entry = skip_repeats(history, node, live);
-  if (entry->kind == QFS_KIND_DIRECTORY || qfs_deleted_may_be_foreign(node, entry))
+  if (entry->is_directory || qfs_deleted_may_be_foreign(node, entry))
     return fail_without_previous(history, live);
   g_auto(CliFile) old = qfs_deleted_find(history->store, node, entry);
   /* What a replaced link would show depends on its target, which may be the very file that replaced it. */
   if (live->error == 0 && old.error == 0 &&
       (S_ISLNK(old.st.st_mode) || cli_file_compare(&old, live) != QFS_CONTENT_DIFFERS))
     return fail_without_previous(history, live);
-  g_autofree char *time = qfs_snapshot_time_text(qfs_trash_entry_time(entry) / NS_PER_S),
-                  *name = qfs_deleted_source(node, entry);
+  g_autofree char *time = qfs_snapshot_time_text(qfs_trash_row_time_s(entry)),
+                  *name = qfs_trash_row_name(entry);
   *out = cli_state_named(history, name);
   if (!cli_cuts_hard_link(history, out))
     cli_note("%s: using the version from before %s", history->command, time);
@@ -180,9 +180,11 @@ static int use_named(const CliHistory *history, CliWhen when, const CliState *st
   if (state->kind != CLI_STATE_TRASH)
     return error == 0 ? CLI_OK : cli_state_fail_too_old(history, when, error);
   g_autoptr(QfsDeleted) node = qfs_deleted_load(history, QFS_LOAD_PATH);
-  return node == NULL                                    ? CLI_FAILED
-         : qfs_timeline_entry(node, state->name) != NULL ? CLI_OK
-                                                         : qfs_timeline_fail_absent(history, state);
+  if (node == NULL)
+    return CLI_FAILED;
+  if (qfs_deleted_version_named(node, state->name) == NULL)
+    return qfs_timeline_fail_absent(history, state);
+  return CLI_OK;
 }
 
 int cli_state_resolve(const CliHistory *history, const char *text, CliScope scope,
@@ -216,8 +218,9 @@ int cli_state_resolve(const CliHistory *history, const char *text, CliScope scop
              command, text, command);
     return CLI_USAGE;
   }
-  return when.form == CLI_WHEN_NAME ? use_named(history, when, state)
-         : scope == CLI_SCOPE_VERSION
-             ? use_version(history, when, state)
-             : cli_state_choose_at(history, when, scope != CLI_SCOPE_UNCHECKED, state);
+  if (when.form == CLI_WHEN_NAME)
+    return use_named(history, when, state);
+  if (scope == CLI_SCOPE_VERSION)
+    return use_version(history, when, state);
+  return cli_state_choose_at(history, when, scope != CLI_SCOPE_UNCHECKED, state);
 }
