@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# edits_apply.sh SOURCE... - checks that the edits of tests/sim/mutations still match the store's sources, without the
-# cost of building the mutated simulator. The output is TAP.
+# edits_apply.sh [--tables=FOLDER] SOURCE... - checks that the edits of the mutations (mutate.py) still match the
+# sources, without the cost of building the mutated program. The output is TAP.
 set -u
 
 here=$(dirname -- "$0")

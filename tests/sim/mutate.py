@@ -1,22 +1,22 @@
-"""Applies the mutations in tests/sim/mutations to copies of the store's source files.
+"""Applies the mutations in a folder of tables to copies of source files.
 
-Usage: mutate.py ROOT OUTPUT SOURCE...
+Usage: mutate.py [--tables=FOLDER] ROOT OUTPUT SOURCE...
 
 Each SOURCE is a C file below ROOT, the top of the checkout. Its copy is OUTPUT/N-NAME, where N counts the sources from
 0. A copy reports the path and line numbers of its original, and is rewritten only if it has changed. OUTPUT/names.c
 lists the mutations, and OUTPUT/names.d lists the tables for the build system. tests/README.md describes the format of
-the tables.
+the tables. FOLDER is relative to ROOT, and defaults to tests/sim/mutations.
 
 The exit status is 1 if a table has a mistake. All mistakes are then printed, and nothing is written.
 """
 
+import argparse
 import collections
 import dataclasses
 import pathlib
 import re
 import sys
 
-TABLES = "tests/sim/mutations"
 TOKEN = re.compile(
     r"""(?P<skipped>/\*.*?\*/|//[^\n]*|^\#(?:\\\n|[^\n])*)
                        |"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|->|&&|\|\||\+\+|--|[-+|&=!<>]=|\S""",
@@ -57,13 +57,13 @@ def functions_of(code):
     return functions
 
 
-def read_tables(root, mistakes):
+def read_tables(root, folder, mistakes):
     """Returns the place of each mutation by its name, and the list of all edits."""
     mutations, edits = {}, []
-    for table in sorted((root / TABLES).glob("*.txt")):
+    for table in sorted((root / folder).glob("*.txt")):
         name = edit = None
         for number, line in enumerate(table.read_text(encoding="utf-8").splitlines(), 1):
-            place = f"{TABLES}/{table.name}:{number}"
+            place = f"{folder}/{table.name}:{number}"
             if match := re.fullmatch(r"([a-z]\w*): .*\.( \[.*\])?", line):
                 name, edit = match[1], None
                 if name in mutations:
@@ -136,13 +136,19 @@ def mutate(code, edits, mistakes):
 
 
 def main():
-    root, output = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2])
-    sources = [str(pathlib.Path(source).resolve().relative_to(root)) for source in sys.argv[3:]]
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--tables", default="tests/sim/mutations")
+    parser.add_argument("root", type=pathlib.Path)
+    parser.add_argument("output", type=pathlib.Path)
+    parser.add_argument("sources", nargs="+")
+    arguments = parser.parse_intermixed_args()
+    root, output, folder = arguments.root.resolve(), arguments.output, arguments.tables
+    sources = [str(pathlib.Path(source).resolve().relative_to(root)) for source in arguments.sources]
     mistakes = []
-    mutations, edits = read_tables(root, mistakes)
+    mutations, edits = read_tables(root, folder, mistakes)
     mistakes += name_mistakes(mutations, edits)
     mistakes += [
-        f"{edit.place}: {edit.path} is not a C file of the simulated store"
+        f"{edit.place}: {edit.path} is not a C file of the mutated program"
         for edit in edits
         if edit.path not in sources
     ]
@@ -152,7 +158,7 @@ def main():
 
     include = '#include "tests/sim/mutation.h"\n'
     names = "".join(f'  "{name}",\n' for name in mutations)
-    tables = [root / TABLES, *(root / TABLES).glob("*.txt")]
+    tables = [root / folder, *(root / folder).glob("*.txt")]
     files = {
         "names.c": f"{include}const char *const sim_mutation_names[] = {{\n{names}  NULL}};\n",
         "names.d": f"{output}/names.c: " + " ".join(str(table).replace(" ", "\\ ") for table in tables) + "\n",
