@@ -33,8 +33,9 @@ struct QfsEvents {
   gpointer user_data;
   guint64 id; /* See QfsEventsPosition. */
   GMutex lock;
-  /* The same lines without and with their authors. Those make a line longer, and a reader may seek, so
-   * one ring cannot serve both forms. The second is kept only once it has had a reader. */
+  /* Both rings have the same events, and `detailed` adds their authors. One ring cannot serve both forms,
+   * because readers seek by byte offsets, and an author makes a line longer. `detailed` stays empty until
+   * its first reader arrives. */
   Ring plain, detailed;
   gboolean keeps_details;
   GQueue waiting; /* Readers that are polling and have a token. */

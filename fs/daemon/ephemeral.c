@@ -56,7 +56,8 @@ static gboolean clear_mounts(const char *dir) {
   for (guint i = 0; i < mounts->len; i++)
     if (g_str_has_prefix(((const QfsMount *)g_ptr_array_index(mounts, i))->path, prefix))
       return FALSE;
-  return mounts->len > 0; /* An empty table could not be read. */
+  /* The list is empty only if the mount table could not be read, and then anything may be mounted. */
+  return mounts->len > 0;
 }
 
 static int remove_unless_marker(const char *path, const struct stat *st, int type,

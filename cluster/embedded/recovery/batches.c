@@ -574,10 +574,13 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     qfs_recovery_end(c);
 }
 
-/* Returns the nodes from which a transaction's intent is removed now. Out-of-sync nodes keep it
- * until they have caught up if the members are few (are_members_few), or if the transaction is
- * abandoned. Without the intent, the next recovery would mistake the rows of an abandoned
- * transaction for ordinary writes, or could revive only a part of it. */
+/* Returns the nodes that may delete a transaction's intent now. Normally, these are all the live nodes that
+ * were scanned. In two cases, a node that is out of sync keeps the intent until it has caught up:
+ *
+ * - The transaction is abandoned. Without the intent, the next recovery would mistake its rows on that node
+ *   for ordinary writes.
+ * - The members are few (are_members_few). If one of their disks failed, the next recovery could
+ *   otherwise revive only a part of the transaction. */
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);

@@ -39,5 +39,6 @@ gboolean etcd_programs_is_announced(const EtcdPrograms *programs, guint64 number
 /* Returns TRUE if the mirror (the host's copy of the keys) shows that another host runs the
  * file. */
 gboolean etcd_programs_runs_elsewhere(const EtcdPrograms *programs, guint64 number);
-/* Makes `txn` fail if a host has announced the file after the mirror's revision. */
+/* Another host may have started the file so recently that the mirror does not show it yet. Adds a
+ * condition to `txn` that makes it fail in that case. */
 void etcd_programs_guard(const EtcdPrograms *programs, guint64 number, EtcdTxn *txn);
