@@ -1,4 +1,4 @@
-/* undelete_private.h - what the files of `quorumfs undelete` share. */
+/* undelete_private.h - what the files of `quorumfs undelete` share. They run on the main thread. */
 #pragma once
 
 #include "fs/cli/common/path.h"

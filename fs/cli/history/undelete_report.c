@@ -1,4 +1,4 @@
-/* undelete_report.c - tells the user what `quorumfs undelete` has restored and left out. */
+/* undelete_report.c - reports what `quorumfs undelete` has restored and left out. */
 #include "fs/cli/common/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"

@@ -24,12 +24,12 @@ typedef enum {
   RANGE,
   ADVANCE_RANGE,
   EXPIRY_MARK, /* Its `time` is that of the last expired deletion. */
-} Fate;
+} Kind;
 
 /* Times are in seconds. A directory must come before the files in it. */
 typedef struct {
   const char *path;
-  Fate fate;
+  Kind kind;
   int time;          /* When it went to the trash. This is also its sequence number. */
   int born, changed; /* They default to 1 and to `born`. `changed` is both ctime and mtime. */
   int opened;        /* When a private directory was opened to everyone, or 0. */
@@ -98,9 +98,9 @@ static const Case cases[] = {
   {"tree/nothing-deleted", {{"d", LIVE, PUBLIC_DIR}}, "d", "nothing-missing"},
   {"tree/pause-ends-run", {{"a", DELETED, 100}, {"b", DELETED, 102}}, "", "ask:100 ask:102"},
   {"tree/two-processes", {{"a", DELETED, 100}, {"b", DELETED, 101, .process = 2}}, "", "ask:100"},
-  {"tree/named-moment", {{"a", DELETED, 100}, {"b", DELETED, 200}, {"c", DELETED, 300}},
+  {"tree/named-point", {{"a", DELETED, 100}, {"b", DELETED, 200}, {"c", DELETED, 300}},
    "", "b@200 c@300", .at = "trash-1-200"},
-  {"tree/oldest-at-moment",
+  {"tree/oldest-at-point",
    {{"a", DELETED, 100}, {"b", RENAMED_OVER, 150}, {"b", DELETED, 200, .born = 90}},
    "", "a@100 b@150", .at = "trash-1-100"},
   {"tree/younger-file-stays", {{"a", DELETED, 100}, {"b", DELETED, 200, .born = 150}},
@@ -221,7 +221,7 @@ static QfsRecord *file_record_new(const File *file, const char *key) {
 static QfsRecord *trash_record_new(const File *file, const char *key) {
   const gint64 time_ns = ns(file->time);
   g_autoptr(QfsRecord) record = file_record_new(file, key);
-  switch (file->fate) {
+  switch (file->kind) {
   case DELETED:
     qfs_trash_entry_mark(record, NULL, file->has_no_process ? 0 : MAX(file->process, 1), time_ns);
     return g_steal_pointer(&record);
@@ -256,7 +256,7 @@ static QfsDeleted *node_at(QfsDeleted *root, const char *path) {
 static void add_file(QfsDeleted *root, const File *file) {
   QfsDeleted *node = node_at(root, file->path);
   g_autofree char *key = key_of(file);
-  if (file->fate == LIVE) {
+  if (file->kind == LIVE) {
     node->live = file_record_new(file, key);
     return;
   }
@@ -265,7 +265,7 @@ static void add_file(QfsDeleted *root, const File *file) {
   g_free(record->key);
   record->key = qfs_history_key(key, (guint64)file->time);
   qfs_deleted_add_row(node->parent, node->name, qfs_trash_row_new(record));
-  if (file->fate == DELETED) {
+  if (file->kind == DELETED) {
     qfs_record_unref(node->tombstone);
     node->tombstone = qfs_record_new(key);
     node->tombstone->attr.ctime_ns = ns(file->time + file->name_left_later);

@@ -30,6 +30,7 @@ static gboolean protects_itself(const QfsTrashRow *entry, const QfsRecord *direc
 
 gboolean qfs_exposure_threatens(const Selection *selection, const QfsDeleted *node,
                                 const QfsTrashRow *entry) {
+  g_assert(entry != NULL && !qfs_trash_row_is_loss(entry));
   const gboolean has_free_place = node->live == NULL || !selection->in_place;
   /* The loop climbs through the directories that contained the entry. `inner` is the entry of the one that
    * it has just left, or NULL if that one still exists. */

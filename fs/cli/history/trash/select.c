@@ -49,21 +49,21 @@ void qfs_removal_clear(QfsRemoval *removal) {
 static gboolean affects(const Selection *selection, const QfsTrashRow *loss) {
   if (loss->kind == QFS_ROW_EXPIRY_MARK) {
     /* A file that was born after the expired deletion is not a part of the same removal. */
-    return selection->first != NULL && selection->moment_ns <= loss->time_ns &&
+    return selection->first != NULL && selection->point_ns <= loss->time_ns &&
            selection->first->born_ns <= loss->expired_ns;
   }
-  /* A loss has no process, so one shortly before the moment counts too. */
-  return loss->time_ns > selection->moment_ns - QFS_REMOVAL_PAUSE_NS;
+  /* A loss has no process, so one shortly before the restore point counts too. */
+  return loss->time_ns > selection->point_ns - QFS_REMOVAL_PAUSE_NS;
 }
 
-/* Returns TRUE if the lost file may have had its name at the moment, and not `entry`, which may be NULL. */
+/* Returns TRUE if the lost file may have had its name at the restore point, and not `entry`, which may be NULL. */
 static gboolean may_have_existed(const Selection *selection, const QfsTrashRow *loss,
                                  const QfsTrashRow *entry) {
-  if (loss->kind == QFS_ROW_LOST && loss->born_ns > selection->moment_ns)
+  if (loss->kind == QFS_ROW_LOST && loss->born_ns > selection->point_ns)
     return FALSE;
   if (entry == NULL)
     return TRUE;
-  return qfs_trash_row_is_later(entry, loss) && loss->time_ns >= selection->moment_ns;
+  return qfs_trash_row_is_later(entry, loss) && loss->time_ns >= selection->point_ns;
 }
 
 /* Returns TRUE if `range` may stand for a deletion of the file `top` after its last entry, which is
@@ -98,12 +98,12 @@ static void note_ranges(Selection *selection, QfsDeleted *node) {
 
 /* ---- The entry of one name ---- */
 
-/* Returns the oldest entry that had the name at `moment_ns`, or NULL. */
-static const QfsTrashRow *entry_at(const QfsDeleted *node, gint64 moment_ns) {
+/* Returns the oldest entry that had the name at `point_ns`, or NULL. */
+static const QfsTrashRow *entry_at(const QfsDeleted *node, gint64 point_ns) {
   const QfsTrashRow *returning_parent = node->parent->chosen;
   for (guint i = 0; i < node->entries->len; i++) {
     const QfsTrashRow *entry = node->entries->pdata[i];
-    if (entry->time_ns < moment_ns || qfs_deleted_named_ns(node, i) > moment_ns)
+    if (entry->time_ns < point_ns || qfs_deleted_named_ns(node, i) > point_ns)
       continue;
     if (returning_parent == NULL || returning_parent == qfs_deleted_home(node->parent, entry).entry)
       return entry;
@@ -112,13 +112,13 @@ static const QfsTrashRow *entry_at(const QfsDeleted *node, gint64 moment_ns) {
 }
 
 /* An editor that saves by renaming soon fills the places of a name, and the files that it pushes out of the
- * trash leave no loss. Returns TRUE if such a file may have had the name at `moment_ns`, and not `entry`. */
+ * trash leave no loss. Returns TRUE if such a file may have had the name at `point_ns`, and not `entry`. */
 static gboolean may_follow_displaced(const QfsDeleted *node, const QfsTrashRow *entry,
-                                     gint64 moment_ns) {
+                                     gint64 point_ns) {
   if (entry->is_directory || node->entries->len < QFS_TRASH_PER_NAME)
     return FALSE;
-  /* A rename sets the ctime, so this file has had its name since the moment. */
-  if (entry->changed_ns <= moment_ns)
+  /* A rename sets the ctime, so this file has had its name since the restore point. */
+  if (entry->changed_ns <= point_ns)
     return FALSE;
   /* Times after the deletion were dated by another clock, and prove nothing. */
   if (MAX(entry->born_ns, entry->changed_ns) > entry->time_ns)
@@ -128,32 +128,32 @@ static gboolean may_follow_displaced(const QfsDeleted *node, const QfsTrashRow *
     if (!qfs_deleted_was_renamed_over(node, i))
       continue;
     const gint64 renamed_ns = ((const QfsTrashRow *)node->entries->pdata[i])->time_ns;
-    if (entry->born_ns <= renamed_ns && renamed_ns <= moment_ns)
-      return FALSE; /* That rename gave `entry` its name, before the moment. */
-    /* Earlier renames say nothing about a file that existed at the moment. */
-    is_saved_by_rename |= renamed_ns > moment_ns || entry->born_ns > moment_ns;
+    if (entry->born_ns <= renamed_ns && renamed_ns <= point_ns)
+      return FALSE; /* That rename gave `entry` its name, before the restore point. */
+    /* Earlier renames say nothing about a file that existed at the restore point. */
+    is_saved_by_rename |= renamed_ns > point_ns || entry->born_ns > point_ns;
   }
   return is_saved_by_rename;
 }
 
-/* Returns TRUE if `entry` was created after `moment_ns`. A birth after the deletion proves nothing. */
-static gboolean is_born_after(const QfsTrashRow *entry, gint64 moment_ns) {
-  return entry->born_ns > moment_ns && entry->born_ns <= entry->time_ns;
+/* Returns TRUE if `entry` was created after `point_ns`. A birth after the deletion proves nothing. */
+static gboolean is_born_after(const QfsTrashRow *entry, gint64 point_ns) {
+  return entry->born_ns > point_ns && entry->born_ns <= entry->time_ns;
 }
 
-/* Returns the entry that `node` had at the moment, or NULL, and notes if the trash may have lost it. */
-static const QfsTrashRow *choose_at_moment(Selection *selection, QfsDeleted *node) {
+/* Returns the entry that `node` had at the restore point, or NULL, and notes if the trash may have lost it. */
+static const QfsTrashRow *choose_at_point(Selection *selection, QfsDeleted *node) {
   const QfsTrashRow *first = selection->first;
   if (node == selection->top &&
       (first->kind == QFS_ROW_REPLACED || g_ptr_array_find(node->entries, first, NULL)))
     return first;
-  const QfsTrashRow *entry = entry_at(node, selection->moment_ns);
+  const QfsTrashRow *entry = entry_at(node, selection->point_ns);
   const gboolean can_return = qfs_deleted_is_missing(node) || !selection->in_place;
-  if (entry != NULL && can_return && may_follow_displaced(node, entry, selection->moment_ns)) {
+  if (entry != NULL && can_return && may_follow_displaced(node, entry, selection->point_ns)) {
     g_ptr_array_add(selection->result.lost, node);
     return NULL;
   }
-  if (entry != NULL && is_born_after(entry, selection->moment_ns))
+  if (entry != NULL && is_born_after(entry, selection->point_ns))
     entry = NULL;
   for (guint i = 0; i < node->losses->len; i++) {
     const QfsTrashRow *loss = node->losses->pdata[i];
@@ -212,7 +212,7 @@ static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes
   }
   const gboolean has_free_place = node->live == NULL || !selection->in_place;
   const QfsTrashRow *entry =
-      selection->first != NULL ? choose_at_moment(selection, node) : choose_last(selection, node);
+      selection->first != NULL ? choose_at_point(selection, node) : choose_last(selection, node);
   if (entry != NULL && qfs_exposure_threatens(selection, node, entry)) {
     if (has_free_place) {
       g_ptr_array_add(selection->result.exposed, node);
@@ -274,7 +274,7 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsTrashRow *first, gboolea
            g_ptr_array_find(top->replaced, first, NULL));
   Selection selection = {.top = top,
                          .first = first,
-                         .moment_ns = first != NULL ? first->time_ns : 0,
+                         .point_ns = first != NULL ? first->time_ns : 0,
                          .in_place = in_place,
                          .result = {.nodes = qfs_restore_nodes_new(),
                                     .lost = g_ptr_array_new(),

@@ -1,16 +1,16 @@
 /* select.h - selects the entries of the trash that return together.
  *
- * A selection goes back to one *moment*, the time just before a deletion that start.h chooses.
+ * A selection goes back to one *restore point*, the time just before a deletion that start.h chooses.
  *
  * 1. If that deletion is a version of the named path itself, the path gets this version.
- * 2. Any other name gets its oldest entry that existed at the moment. A returning directory brings only
- *    the entries that were deleted in it. Replaced values are not considered.
- * 3. A name is reported as lost if a loss may stand for its file at the moment. It is also reported, and
+ * 2. Any other name gets its oldest entry that existed at the restore point. A returning directory brings
+ *    only the entries that were deleted in it. Replaced values are not considered.
+ * 3. A name is reported as lost if a loss may stand for the file that it had then. It is also reported, and
  *    gets nothing, if its entry may have taken the name later, by a rename over a file that is gone.
  * 4. An entry is left out if it would be protected less than it was (exposure.c).
- * 5. A sidecar follows its database instead of the moment (sidecars.c).
+ * 5. A sidecar follows its database instead of the restore point (sidecars.c).
  *
- * Without a moment, as for `undelete --all`, each missing name gets its last entry instead of 1 and 2.
+ * `undelete --all` has no restore point. Instead of rules 1 and 2, each missing name gets its last entry.
  *
  * Threading: one thread uses a tree. None of these functions blocks or fails.
  */

@@ -5,8 +5,9 @@
 
 typedef struct {
   const QfsDeleted *top;
-  const QfsTrashRow *first; /* The deletion that names the moment, or NULL to select everything. */
-  gint64 moment_ns;         /* Its time, or 0. */
+  const QfsTrashRow
+      *first;      /* The deletion that names the restore point, or NULL to select everything. */
+  gint64 point_ns; /* Its time, or 0. */
   gboolean in_place;
   QfsRemoval result;
 } Selection;

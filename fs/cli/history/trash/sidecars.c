@@ -2,7 +2,8 @@
  *
  * SQLite applies whichever sidecars it finds, so one from another time damages the database. A sidecar is
  * therefore selected only together with the version of the database to which it belongs, or if it is the
- * named path. It follows the deletion of its database, and not the moment, which could roll back a commit.
+ * named path. It follows the deletion of its database, because following the restore point could roll back
+ * a commit.
  */
 #include "fs/cli/history/trash/select_private.h"
 
@@ -29,7 +30,7 @@ static gboolean has_met_database(const Search *search, guint64 directory, gint64
 static gboolean went_just_before(const Search *search, const QfsTrashRow *deletion) {
   const Selection *selection = search->selection;
   const gint64 start_ns =
-      selection->first != NULL ? selection->moment_ns : search->database->time_ns;
+      selection->first != NULL ? selection->point_ns : search->database->time_ns;
   return deletion->time_ns > start_ns - QFS_REMOVAL_PAUSE_NS;
 }
 

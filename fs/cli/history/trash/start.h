@@ -17,8 +17,8 @@ typedef struct {
 } QfsStartRequest;
 
 typedef enum {
-  QFS_START_AT_ROW,          /* The moment is just before `first`. */
-  QFS_START_ALL,             /* There is no moment, and every missing file returns. */
+  QFS_START_AT_ROW,          /* The restore point is just before `first`. */
+  QFS_START_ALL,             /* There is no restore point, and every missing file returns. */
   QFS_START_AMBIGUOUS,       /* The user must choose among the `offers`. */
   QFS_START_NOT_IN_TRASH,    /* The path is absent, and the trash lacks its last file. */
   QFS_START_NO_SUCH_ROW,     /* `at` names nothing at or below the path. */
