@@ -75,7 +75,7 @@ static int read_input(Import *import, const char *file, GPtrArray *entries) {
   }
   g_auto(CliFd) fd = is_stdin ? -1 : open(file, O_RDONLY | O_CLOEXEC);
   if (!is_stdin && fd < 0)
-    return cli_rpc_failed(file, errno, NULL);
+    return cli_fail_errno(file, errno, NULL);
   return cli_read_entries(is_stdin ? STDIN_FILENO : fd, is_stdin ? "standard input" : file,
                           &import->reading, entries);
 }

@@ -4,12 +4,12 @@
  * A bind mount would keep the store open. The command therefore refuses while a subdirectory is
  * bind-mounted. If the whole store is, it unmounts first and then reports that.
  */
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/probe.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
-#include "fs/cli/common/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/probe.h"
 #include "fs/cli/common/store_choice.h"
 #include "fs/cli/mounting/mounting.h"
 #include "fs/daemon/ephemeral.h"

@@ -6,12 +6,12 @@
  * Anything that is still left behind is removed when the next temporary store is created
  * (fs/daemon/ephemeral.h).
  */
+#include "fs/cli/client/path.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/child.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/path.h"
 #include "fs/cli/mounting/mounting.h"
 #include "fs/daemon/daemon.h"
 #include "fs/daemon/ephemeral.h"

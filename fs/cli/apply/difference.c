@@ -5,7 +5,8 @@
  */
 #include "fs/cli/apply/difference.h"
 
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/scan.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/dump/dump.h"
 #include "fs/cli/history/common/history.h"
@@ -64,7 +65,7 @@ static int keep(const Scan *scan) {
       return refuse(scan, CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
                     "is excluded or expires, but the source has a file in place of its directory");
     if (level->removal != NULL)
-      level->removal->action.verb = CLI_VERB_REQUIRE;
+      level->removal->action.kind = QFS_KEY_REQUIRE;
   }
   return 0;
 }
@@ -74,8 +75,8 @@ static CliEntry *add_removal(const Scan *scan, const QfsScanFrame *frame, const 
       level->is_obstacle ? scan->difference->obstacles : scan->removals, g_strdup(scan->key->str));
   const gboolean is_directory = S_ISDIR(frame->mode);
   entry->type = is_directory ? CLI_ENTRY_DIRECTORY : CLI_ENTRY_VALUE;
-  entry->action = (CliAction){
-      .verb = CLI_VERB_DELETE, .has_condition = !is_directory, .if_timestamp = frame->timestamp};
+  entry->action = (QfsKeyAction){
+      .kind = QFS_KEY_DELETE, .has_condition = !is_directory, .if_timestamp = frame->timestamp};
   entry->goes_alone = !S_ISREG(frame->mode) || frame->links > 0;
   scan->stored[level->source->index].is_emptied |= !is_directory && !level->source->has_keys;
   return entry;
@@ -154,7 +155,7 @@ static int take_name(Scan *scan, const QfsScanFrame *frame, const char *name) {
   if (frame->type == QFS_SCAN_FILE)
     return take_file(scan, frame, name + frame->name_len);
   g_autofree char *named = g_build_filename(scan->top->absolute, key, NULL);
-  cli_rpc_failed(named, (int)frame->error, "it cannot be compared, so nothing was changed");
+  cli_fail_errno(named, (int)frame->error, "it cannot be compared, so nothing was changed");
   return REPORTED;
 }
 
@@ -191,7 +192,7 @@ static gboolean read_store(Scan *scan) {
   const int error = cli_scan(store, &request, take_frame, scan);
   end_comparison(scan);
   if (error > 0)
-    cli_rpc_failed(scan->top->absolute, error,
+    cli_fail_errno(scan->top->absolute, error,
                    error == ESTALE   ? "the store has changed too much meanwhile; try again"
                    : error == EACCES ? cli_explain_refused_open(store, error)
                                      : cli_explain(store, error));
@@ -205,13 +206,13 @@ static guint permissions(mode_t mode) {
 }
 
 static CliEntry *add_put(GPtrArray *entries, const CliSourceFile *file, guint mode,
-                         CliModeUse use) {
+                         QfsModeUse use) {
   CliEntry *entry = cli_entries_add(entries, g_strdup(file->key));
   entry->type = S_ISDIR(file->mode)   ? CLI_ENTRY_DIRECTORY
                 : S_ISLNK(file->mode) ? CLI_ENTRY_SYMLINK
                                       : CLI_ENTRY_VALUE;
   entry->action =
-      (CliAction){.verb = CLI_VERB_PUT, .has_mode = TRUE, .mode = mode, .mode_use = use};
+      (QfsKeyAction){.kind = QFS_KEY_PUT, .has_mode = TRUE, .mode = mode, .mode_use = use};
   return entry;
 }
 
@@ -223,7 +224,7 @@ static gboolean fit_to_acl(const Scan *scan, const CliSourceFile *file, guint li
   g_autoptr(GBytes) acl = cli_read_acl(path);
   struct stat st;
   if (acl == NULL || !stat_key(scan, file->key, &st)) {
-    cli_rpc_failed(path, errno, "it cannot be compared, so nothing was changed");
+    cli_fail_errno(path, errno, "it cannot be compared, so nothing was changed");
     return FALSE;
   }
   *mode &= ~(qfs_acl_masked_rights(acl, st.st_mode) << 3);
@@ -233,7 +234,7 @@ static gboolean fit_to_acl(const Scan *scan, const CliSourceFile *file, guint li
   /* The kernel would clear the bit, and new keys would belong to the caller's group. */
   if (*mode != listed_mode && S_ISDIR(st.st_mode) && (st.st_mode & S_ISGID) != 0 &&
       geteuid() != 0 && st.st_gid != getegid() && !group_member(st.st_gid)) {
-    cli_rpc_failed(path, EPERM,
+    cli_fail_errno(path, EPERM,
                    "a new mode would clear its set-group-ID bit, because you are not in its group");
     return FALSE;
   }
@@ -260,13 +261,13 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   if (exists && !stored->differs && (!sets_mode || mode == old_mode))
     return TRUE;
   CliEntry *entry =
-      add_put(difference->entries, file, mode, sets_mode ? CLI_MODE_LISTED : CLI_MODE_INITIAL);
-  CliAction *action = &entry->action;
+      add_put(difference->entries, file, mode, sets_mode ? QFS_MODE_LISTED : QFS_MODE_INITIAL);
+  QfsKeyAction *action = &entry->action;
   entry->replaces = !exists && stored->mode != 0;
   entry->is_new = stored->mode == 0;
   if (S_ISDIR(file->mode) && exists) {
     action->mode = (mode & old_mode) | ((mode | old_mode) & S_ISVTX);
-    add_put(difference->modes, file, mode, CLI_MODE_LISTED);
+    add_put(difference->modes, file, mode, QFS_MODE_LISTED);
   } else if (S_ISLNK(file->mode)) {
     entry->value = cli_value_of(g_bytes_new(file->target, strlen(file->target)));
   } else if (S_ISREG(file->mode)) {
@@ -276,7 +277,7 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
     /* An owner who states the mode may replace a read-only value. */
     if (exists && !sets_mode && (old_mode & S_IWUSR) == 0) {
       action->mode = old_mode;
-      action->mode_use = CLI_MODE_LISTED;
+      action->mode_use = QFS_MODE_LISTED;
     }
     return cli_source_load(scan->source, file, &entry->value);
   }
@@ -285,7 +286,7 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
 
 /* Orders the puts of values, the puts of links, the other removals and those of directories. */
 static int rank(const CliEntry *entry) {
-  return entry->action.verb == CLI_VERB_PUT   ? entry->type == CLI_ENTRY_DIRECTORY ? 0
+  return entry->action.kind == QFS_KEY_PUT    ? entry->type == CLI_ENTRY_DIRECTORY ? 0
                                                 : entry->type == CLI_ENTRY_VALUE   ? 1
                                                                                    : 2
          : entry->type == CLI_ENTRY_DIRECTORY ? 4
@@ -313,7 +314,7 @@ gboolean cli_difference_find(CliDifference *difference, const CliSource *source,
   for (guint i = 0; is_fine && i < source->files->len; i++)
     is_fine = subtract(&scan, source->files->pdata[i]);
   for (guint i = removals->len; i-- > 0;)
-    if (((const CliEntry *)removals->pdata[i])->action.verb != CLI_VERB_DELETE)
+    if (((const CliEntry *)removals->pdata[i])->action.kind != QFS_KEY_DELETE)
       g_ptr_array_remove_index(removals, i);
   g_ptr_array_extend_and_steal(difference->entries, g_steal_pointer(&removals));
   g_ptr_array_sort(difference->obstacles, by_turn);

@@ -1,6 +1,7 @@
 /* background_job.h - starts `gc` or `scrub` in the daemon, and waits for it. */
 #pragma once
 
+#include "fs/cli/client/descriptor.h"
 #include "fs/cli/common/store_choice.h"
 #include "fs/util/json_text.h"
 

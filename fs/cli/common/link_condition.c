@@ -16,9 +16,9 @@ static guint64 timestamp_of_key(const char *path) {
   return strtoull(text, NULL, 10);
 }
 
-gboolean cli_refuse_link_condition(const char *path, const CliAction *action) {
+gboolean cli_refuse_link_condition(const char *path, const QfsKeyAction *action) {
   struct stat st;
-  if (action->verb != CLI_VERB_DELETE || !action->has_condition || lstat(path, &st) != 0 ||
+  if (action->kind != QFS_KEY_DELETE || !action->has_condition || lstat(path, &st) != 0 ||
       S_ISREG(st.st_mode) || timestamp_of_key(path) != action->if_timestamp)
     return FALSE;
   if (S_ISLNK(st.st_mode))

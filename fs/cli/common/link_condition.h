@@ -10,4 +10,4 @@
 
 /* Call this after `action` on `path` has conflicted. If no retry could succeed, it prints an error and
  * returns TRUE. */
-gboolean cli_refuse_link_condition(const char *path, const CliAction *action);
+gboolean cli_refuse_link_condition(const char *path, const QfsKeyAction *action);

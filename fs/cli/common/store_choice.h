@@ -4,7 +4,8 @@
  */
 #pragma once
 
-#include "fs/cli/common/path.h"
+#include "fs/cli/client/descriptor.h"
+#include "fs/cli/client/path.h"
 
 /* A paragraph for help texts that explains which store a command uses when PATH is omitted. It
  * summarizes the rules of cli_choose_mount. */
@@ -38,12 +39,6 @@ char *cli_choose_mount(const char *command, const char *path, CliAccess access);
 /* Prints an error and returns FALSE if `path` is NULL, except in a dry run. An empty variable without
  * quotes looks like an omitted path, and must not make a command discard the data of another store. */
 gboolean cli_may_discard(const char *command, const char *path);
-/* Returns a mount point that a message can use as an example: $QUORUMFS, or else one of the user's
- * own. Returns NULL if there is none. Contacts no daemon. The caller frees the result. */
-char *cli_example_mount(void);
-/* Returns the newly allocated absolute form of `path` if it is the mount point of a store, and
- * otherwise NULL. Follows no symbolic links, and contacts no daemon. */
-char *cli_as_mountpoint(const char *path);
 
 /* A command's keywords, such as "heal". If the PATH argument does not exist, the error message
  * suggests the keyword that the user may have mistyped. */
@@ -63,3 +58,6 @@ typedef struct {
  */
 CliStore *cli_find_store(const char *command, const char *path, CliAccess access,
                          const CliKeywords *keywords);
+/* Prints an error and returns TRUE if `store` uses the etcd engine. Such a store has
+ * no replicas of its own, so commands that act on replicas do not apply to it. */
+gboolean cli_lacks_replicas(const char *command, const CliStore *store);

@@ -2,12 +2,12 @@
  * stores. See endpoint.h. */
 #include "fs/cli/copy/endpoint.h"
 
-#include "fs/cli/common/channel.h"
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/probe.h"
 #include "fs/cli/common/store_choice.h"
+#include "fs/cli/copy/channel.h"
 #include "fs/cli/mounting/mounting.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/remount.h"

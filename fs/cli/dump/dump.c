@@ -6,7 +6,9 @@
  * exit status, then fails on a truncated dump too.
  */
 #include "fs/cli/dump/dump.h"
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/line.h"
+#include "fs/cli/client/scan.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/history/when/when.h"
 #include "fs/util/shell.h"
@@ -188,27 +190,6 @@ static int take_frame(const QfsScanFrame *frame, const char *name, gpointer data
 }
 
 /* ---- The scan ---- */
-
-int cli_scan(const CliStore *store, const QfsRpcMessage *request, CliScanTake take, gpointer data) {
-  g_auto(CliRpc) rpc = {.fd = -1};
-  int error = cli_rpc_open(store, FALSE, &rpc);
-  const QfsRpcMessage next = {.verb = QFS_VERB_SCAN};
-  for (QfsScanFrame frame = {0}; error == 0 && frame.type != QFS_SCAN_END; request = &next) {
-    g_autoptr(QfsRpcMessage) page = NULL;
-    error = cli_rpc_call(&rpc, request, &page);
-    gsize left = 0;
-    const char *at = error == 0 ? g_bytes_get_data(page->data, &left) : NULL;
-    while (error == 0 && left >= sizeof frame) {
-      memcpy(&frame, at, sizeof frame);
-      const gsize len = sizeof frame + frame.name_len + frame.data_len;
-      error = len <= left ? take(&frame, at + sizeof frame, data) : EPROTO;
-      at += len;
-      left -= len;
-    }
-    error = error == EINTR ? 0 : error;
-  }
-  return error;
-}
 
 static const char *explain(const Dump *dump, int error) {
   if (error == ESTALE && dump->request.scan.snapshot != 0)

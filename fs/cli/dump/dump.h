@@ -13,7 +13,8 @@
  */
 #pragma once
 
-#include "fs/cli/common/rpc.h"
+#include "fs/cli/client/descriptor.h"
+#include "fs/cli/client/rpc.h"
 #include "fs/protocol/scan_message.h"
 
 enum { GET_NONE = 1, GET_ERROR = 2 };
@@ -26,31 +27,3 @@ int cli_get_many(char **paths, gboolean is_recursive, const char *when);
  * in turn instead of at one point in time. Returns CLI_OK or GET_ERROR. */
 int cli_get_lines(const CliPath *top, const GPtrArray *keys, gboolean is_recursive,
                   gboolean is_live, GString *out);
-
-/* Receives a frame, whose data follows its `name`. A result other than 0 ends the scan. */
-typedef int (*CliScanTake)(const QfsScanFrame *frame, const char *name, gpointer data);
-/* Runs the SCAN `request` to its end. Returns 0, an errno value or the result of `take`. */
-int cli_scan(const CliStore *store, const QfsRpcMessage *request, CliScanTake take, gpointer data);
-
-/* ---- Formatting (line.c) ---- */
-
-/* Returns the newly allocated member `expires` for a deadline other than 0. */
-char *cli_get_expires_text(gint64 deadline_ms);
-
-/* A line whose value may arrive in several frames. */
-typedef struct {
-  QfsScanFrame file;
-  gint base64_state, base64_save;
-  /* The mode of the directory to which the keys are relative, if that is not open to all, or else 0. */
-  guint32 top_mode;
-} CliGetLine;
-
-/* Appends the line for a QFS_SCAN_FILE to `out`, up to the beginning of its value. */
-void cli_get_line_begin(CliGetLine *line, const QfsScanFrame *file, const GString *key,
-                        GString *out);
-/* Appends the whole line of a missing key. */
-void cli_get_line_missing(const GString *key, GString *out);
-/* Appends a part of the value. */
-void cli_get_line_add(CliGetLine *line, const char *data, gsize len, GString *out);
-/* Appends the rest of the line. */
-void cli_get_line_end(CliGetLine *line, GString *out);

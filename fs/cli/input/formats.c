@@ -127,7 +127,7 @@ static gboolean check_not_null(const Reader *reader, const json_t *line, const c
 }
 
 static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEntry *entry) {
-  CliAction *action = &entry->action;
+  QfsKeyAction *action = &entry->action;
   const CliTimestamps use = reader->reading->timestamps;
   if (!read_timestamp(reader, line, "if_timestamp", &action->has_condition, &action->if_timestamp))
     return FALSE;
@@ -147,7 +147,7 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
     return TRUE;
   if (use == CLI_TIMESTAMPS_CHECK_IF_GIVEN && cli_member(line, "version") != NULL)
     return REFUSE(reader, "\"version\" is not a condition; pass on the key's \"timestamp\" too");
-  if (action->verb == CLI_VERB_DELETE || use == CLI_TIMESTAMPS_CHECK_IF_GIVEN)
+  if (action->kind == QFS_KEY_DELETE || use == CLI_TIMESTAMPS_CHECK_IF_GIVEN)
     return check_not_null(reader, line, "timestamp");
   return REFUSE(
       reader,
@@ -157,7 +157,7 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
       reader->reading->takes_exports ? "" : ", or give a new key \"if_timestamp\": \"0\"");
 }
 
-static gboolean read_deadline(const Reader *reader, const json_t *line, CliAction *action) {
+static gboolean read_deadline(const Reader *reader, const json_t *line, QfsKeyAction *action) {
   const char *ttl = cli_member_text(line, "ttl"), *expires = cli_member_text(line, "expires");
   if (ttl != NULL && expires != NULL)
     return REFUSE(reader, "give either \"ttl\" or \"expires\"");
@@ -188,7 +188,7 @@ static CliEntry *add_entry(const Reader *reader, const char *key, gsize len) {
 }
 
 static gboolean set_value(const Reader *reader, CliEntry *entry, GBytes *value) {
-  entry->action.verb = CLI_VERB_PUT;
+  entry->action.kind = QFS_KEY_PUT;
   if (reader->reading->admit == NULL && entry->type == CLI_ENTRY_VALUE)
     return cli_value_grow(&entry->value, g_bytes_get_data(value, NULL), g_bytes_get_size(value));
   entry->value = cli_value_of(g_bytes_ref(value));
@@ -209,7 +209,7 @@ static gboolean read_type(const Reader *reader, const json_t *line, CliEntry *en
     return REFUSE(reader, "a directory cannot be deleted");
   if (json_is_true(deletes)) {
     entry->type = CLI_ENTRY_VALUE;
-    entry->action.verb = CLI_VERB_DELETE;
+    entry->action.kind = QFS_KEY_DELETE;
   }
   return TRUE;
 }
@@ -231,12 +231,12 @@ static gboolean read_content(Reader *reader, const json_t *line, CliEntry *entry
            REFUSE(reader, "a check without \"value\" cannot set \"mode\", \"ttl\" or \"expires\"");
   if (mode != NULL && !cli_entry_parse_mode(entry, mode))
     return REFUSE_MEMBER(reader, "mode");
-  entry->action.mode_use = CLI_MODE_LISTED;
+  entry->action.mode_use = QFS_MODE_LISTED;
   if (!read_deadline(reader, line, &entry->action))
     return FALSE;
   if (entry->type != CLI_ENTRY_VALUE && entry->action.ttl_ms + entry->action.deadline_ms != 0)
     return REFUSE(reader, "only a value can expire");
-  entry->action.verb = CLI_VERB_PUT;
+  entry->action.kind = QFS_KEY_PUT;
   return is_directory || set_value(reader, entry, value);
 }
 
@@ -261,7 +261,7 @@ static gboolean read_line(Reader *reader, json_t *line) {
   CliEntry *entry = add_entry(reader, g_bytes_get_data(key, NULL), g_bytes_get_size(key));
   /* A deletion ignores the rest, so that `jq '.delete = true'` can turn a line into one. */
   return read_type(reader, line, entry) && read_timestamps(reader, line, entry) &&
-         (entry->action.verb == CLI_VERB_DELETE || read_content(reader, line, entry));
+         (entry->action.kind == QFS_KEY_DELETE || read_content(reader, line, entry));
 }
 
 /* ---- Consul and etcd ---- */
@@ -284,7 +284,7 @@ static gboolean add_exported(Reader *reader, const json_t *pair, gsize position,
     return TRUE;
   CliEntry *entry = add_entry(reader, len > 0 ? name + skipped : "", len - skipped - is_directory);
   entry->type = is_directory ? CLI_ENTRY_DIRECTORY : CLI_ENTRY_VALUE;
-  entry->action.verb = CLI_VERB_PUT;
+  entry->action.kind = QFS_KEY_PUT;
   entry->is_folder = is_folder && !is_directory;
   return is_directory || set_value(reader, entry, value);
 }

@@ -41,7 +41,7 @@ static const char *find_fault(const CliEntry *entry, const char *top) {
   if (*top == '\0' && g_strcmp0(names[0], ".quorumfs") == 0)
     return "uses the reserved name .quorumfs";
   g_autofree char *path = g_build_filename(top, key, NULL);
-  if (cli_rpc_is_too_long(path))
+  if (cli_key_is_too_long(path))
     return "is too long: a name may have " G_STRINGIFY(
         QFS_NAME_MAX) " bytes, and a path " G_STRINGIFY(QFS_PATH_MAX);
   gsize len = 0;
@@ -69,7 +69,7 @@ static const char *find_clash(const GPtrArray *sorted, guint i) {
                                                                         : NULL;
     if (is_directory)
       break;
-    if (next->action.verb == CLI_VERB_PUT)
+    if (next->action.kind == QFS_KEY_PUT)
       return "is both a file and the directory of other keys; see 'quorumfs import --index'";
   }
   return NULL;
@@ -80,14 +80,14 @@ void cli_index_names(const GPtrArray *entries, const char *name) {
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   for (guint i = 0; i < entries->len; i++) {
     const CliEntry *entry = entries->pdata[i];
-    const gsize len = entry->action.verb == CLI_VERB_PUT ? strnlen(entry->key, QFS_PATH_MAX) : 0;
+    const gsize len = entry->action.kind == QFS_KEY_PUT ? strnlen(entry->key, QFS_PATH_MAX) : 0;
     for (gsize end = 1; end <= len; end++)
       if (entry->key[end] == '/' || (end == len && entry->type == CLI_ENTRY_DIRECTORY))
         g_hash_table_add(directories, g_strndup(entry->key, end));
   }
   for (guint i = 0; i < entries->len; i++) {
     CliEntry *entry = entries->pdata[i];
-    if (entry->type != CLI_ENTRY_VALUE || entry->action.verb != CLI_VERB_PUT ||
+    if (entry->type != CLI_ENTRY_VALUE || entry->action.kind != QFS_KEY_PUT ||
         entry->whole_key != NULL ||
         !(entry->is_folder || g_hash_table_contains(directories, entry->key)))
       continue;

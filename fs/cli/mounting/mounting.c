@@ -10,11 +10,11 @@
  */
 #include "fs/cli/mounting/mounting.h"
 
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/outdated_daemon.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/probe.h"
 #include "fs/daemon/daemon.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/known_disks.h"

@@ -4,7 +4,7 @@
  * passes the options of the fstab entry or of the mount table together with those of its command
  * line, and it omits a flag such as noexec to turn it off.
  */
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/mounting/mounting.h"
 #include "fs/daemon/mountpoint.h"

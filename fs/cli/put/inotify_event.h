@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "fs/cli/common/path.h"
+#include "fs/cli/client/path.h"
 
 /* Raises the event for the key of `found`. That can wait for other changes in its directory. */
 void cli_raise_inotify_event(const CliPath *found);

@@ -1,14 +1,14 @@
 /* put_and_delete.c - the commands `quorumfs put` and `quorumfs delete`, which change one key. */
 #include "cluster/hybrid_clock.h"
+#include "fs/cli/client/change.h"
+#include "fs/cli/client/own_locks.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/link_condition.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/own_locks.h"
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/put/inotify_event.h"
-#include "fs/cli/tree/batch.h"
 #include "fs/util/shell.h"
 #include "fs/util/ttl.h"
 
@@ -24,7 +24,7 @@
 
 typedef struct {
   const char *path;
-  CliAction action;
+  QfsKeyAction action;
   const char *value; /* For a put; NULL for standard input. */
 } Change;
 
@@ -80,12 +80,12 @@ static void raise_inotify_event(const Change *change, const CliPath *found, gint
 
 static int send_step(const Change *change, const CliPath *found) {
   /* A dry run asks about the first missing name. A deletion needs the same permission there. */
-  g_autofree char *key = cli_run.dry_run ? cli_rpc_first_name(found) : g_strdup(found->key);
+  g_autofree char *key = cli_run.dry_run ? cli_path_first_name(found) : g_strdup(found->key);
   g_autoptr(GBytes) bytes =
       change->value != NULL ? g_bytes_new_static(change->value, strlen(change->value)) : NULL;
   const CliValue value = bytes != NULL ? cli_value_of(bytes) : (CliValue){0};
   CliStep step = {.key = key,
-                  .anchor = cli_rpc_anchor(found),
+                  .anchor = cli_path_anchor(found),
                   .action = change->action,
                   .value = bytes != NULL ? &value : NULL};
   CliRefusal refusal;
@@ -96,7 +96,7 @@ static int send_step(const Change *change, const CliPath *found) {
   refusal.step = NULL; /* The error names the path as it was given. */
   if (refusal.error != 0)
     return cli_batch_report(found->store, change->path, &refusal);
-  if (status == CLI_OK && change->action.verb == CLI_VERB_PUT && !cli_run.dry_run)
+  if (status == CLI_OK && change->action.kind == QFS_KEY_PUT && !cli_run.dry_run)
     raise_inotify_event(change, found, sent_us);
   if (step.outcome == QFS_STEP_CONFLICTS &&
       cli_refuse_link_condition(change->path, &change->action))
@@ -117,14 +117,14 @@ static int check_emptiness(const CliPath *found) {
 /* Ends a `delete --dry-run` that the daemon has permitted, from what the mount shows. A newer
  * tombstone therefore goes unnoticed. */
 static int predict_deletion(const Change *change, const CliPath *found) {
-  const CliAction *action = &change->action;
+  const QfsKeyAction *action = &change->action;
   char stored[32] = "0";
   const int error = found->error == 0 ? check_emptiness(found) : found->error;
   if (error != 0 && error != ENOENT)
     return cli_rpc_failed_in_store(found->store, change->path, error);
   if (error == 0 && (action->has_timestamp || action->has_condition) &&
       lgetxattr(found->absolute, "user.quorumfs.timestamp", stored, sizeof stored - 1) < 0)
-    return cli_rpc_failed(change->path, errno, "its timestamp cannot be read");
+    return cli_fail_errno(change->path, errno, "its timestamp cannot be read");
   const guint64 timestamp = strtoull(stored, NULL, 10);
   if (action->has_condition && action->if_timestamp != timestamp)
     return print_outcome(change, QFS_STEP_CONFLICTS, timestamp);
@@ -150,8 +150,8 @@ static gboolean parse_timestamp(const char *option, const char *text, gboolean *
 }
 
 static int change_key(Change *change, const char *timestamp, const char *if_timestamp) {
-  CliAction *action = &change->action;
-  const gboolean deletes = action->verb == CLI_VERB_DELETE;
+  QfsKeyAction *action = &change->action;
+  const gboolean deletes = action->kind == QFS_KEY_DELETE;
   const char *path = change->path;
   signal(SIGPIPE, SIG_IGN); /* The exit status must tell whether the key may have changed. */
   if (!parse_timestamp("timestamp", timestamp, &action->has_timestamp, &action->timestamp) ||
@@ -168,22 +168,22 @@ static int change_key(Change *change, const char *timestamp, const char *if_time
   }
   g_autofree char *name = g_path_get_basename(path);
   if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
-    return cli_rpc_failed(path, EISDIR, NULL);
-  if (cli_rpc_is_too_long(found->key))
-    return cli_rpc_failed(path, ENAMETOOLONG, NULL);
+    return cli_fail_errno(path, EISDIR, NULL);
+  if (cli_key_is_too_long(found->key))
+    return cli_fail_errno(path, ENAMETOOLONG, NULL);
   if (!deletes && found->error == 0 && S_ISDIR(found->st.stx_mode))
-    return cli_rpc_failed(path, EISDIR, NULL);
+    return cli_fail_errno(path, EISDIR, NULL);
   /* The daemon can replace or delete a file whose record is unreadable. A name that could not be
    * looked up may also be a link, but the daemon follows none. */
   if (found->error == ENOTDIR || found->error == EACCES)
-    return cli_rpc_failed(path, found->error, NULL);
+    return cli_fail_errno(path, found->error, NULL);
   if (!deletes && found->error == 0 && cli_refuse_own_lock(path, &found->st))
     return CLI_FAILED;
   /* The daemon would otherwise have to keep the old file for this process. */
   if (found->file >= 0 && !cli_run.dry_run)
     close(g_steal_fd(&found->file));
   const gboolean creates = !deletes && !qfs_action_needs_key(action);
-  const int error = creates ? cli_rpc_make_parents(found) : 0;
+  const int error = creates ? cli_path_make_parents(found) : 0;
   if (error != 0)
     return cli_rpc_failed_in_store(found->store, path, error);
   const int status = send_step(change, found);
@@ -226,7 +226,7 @@ int cli_put(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "invalid --ttl '%s': expected %s", ttl, expected);
     return CLI_USAGE;
   }
-  CliEntry entry = {.action = {.verb = CLI_VERB_PUT, .ttl_ms = ttl_ms}};
+  CliEntry entry = {.action = {.kind = QFS_KEY_PUT, .ttl_ms = ttl_ms}};
   if (mode != NULL && !cli_entry_parse_mode(&entry, mode)) {
     cli_fail(CLI_CODE_USAGE, "invalid --mode '%s': expected an octal number from 0 to 777", mode);
     return CLI_USAGE;
@@ -259,6 +259,6 @@ int cli_delete(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  Change change = {.path = arguments[0], .action.verb = CLI_VERB_DELETE};
+  Change change = {.path = arguments[0], .action.kind = QFS_KEY_DELETE};
   return change_key(&change, timestamp, if_timestamp);
 }

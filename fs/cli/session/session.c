@@ -401,12 +401,12 @@ int cli_session(int argc, char **argv) {
   g_clear_pointer(&top, cli_path_free);
   /* A working directory in the store would block an unmount too. */
   if (*path == '/' && chdir("/") != 0)
-    return cli_rpc_failed("/", errno, NULL);
+    return cli_fail_errno("/", errno, NULL);
   g_autoptr(CliJsonStream) input =
       cli_json_stream_new(STDIN_FILENO, "standard input", LINE_MIB_MAX);
   g_auto(CliFd) mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
   if (mounts < 0)
-    return cli_rpc_failed("/proc/self/mountinfo", errno, NULL);
+    return cli_fail_errno("/proc/self/mountinfo", errno, NULL);
   Session session = {.path = path, .input = input, .mounts = mounts};
   cli_json_stream_on_idle(input, IDLE_MS, close_store, &session);
   cli_run.json = TRUE;

@@ -10,11 +10,11 @@
 #include "fs/cli/tree/transaction.h"
 
 #include "cluster/request.h"
+#include "fs/cli/client/change.h"
+#include "fs/cli/client/own_locks.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/link_condition.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/own_locks.h"
-#include "fs/cli/tree/batch.h"
 #include "fs/cli/tree/tree.h"
 #include "storage/record/hash.h"
 
@@ -30,7 +30,7 @@
 typedef struct {
   const CliEntry *entry;
   char *name; /* The key's path relative to the mount point. */
-  CliAnchor anchor;
+  QfsAnchor anchor;
   CliPath *found; /* NULL in a quick attempt. */
   /* The first missing name if the key's directory is missing, and otherwise NULL. */
   char *first_name;
@@ -117,42 +117,42 @@ static int resolve_quickly(const Attempt *attempt, Key *key) {
   if (top->error != 0 || cli_may_inherit_file(key->entry->key))
     return AGAIN;
   key->name = g_strconcat(top->key, *top->key != '\0' ? "/" : "", key->entry->key, NULL);
-  key->anchor = cli_rpc_anchor_above(top->key, top->st.stx_ino);
+  key->anchor = cli_anchor_above(top->key, top->st.stx_ino);
   key->anchor.depth += *top->key != '\0';
   const gboolean is_unusual = g_str_has_prefix(key->name, ".quorumfs") ||
-                              cli_rpc_is_too_long(key->name) ||
+                              cli_key_is_too_long(key->name) ||
                               cli_store_cover(attempt->top->store, key->name) != NULL;
   return is_unusual ? AGAIN : CLI_OK;
 }
 
 static int resolve(const Attempt *attempt, Key *key) {
   const CliStore *store = attempt->top->store;
-  const gboolean follows = key->entry->action.verb != CLI_VERB_DELETE;
+  const gboolean follows = key->entry->action.kind != QFS_KEY_DELETE;
   g_autofree char *path = g_build_filename(attempt->path, key->entry->key, NULL);
   CliPath *found = key->found =
       cli_find_in(store, path, CLI_PATH_CHANGES | (follows ? CLI_PATH_FOLLOW : 0));
   if (found == NULL)
     return CLI_FAILED;
   if (found->error == 0 && S_ISDIR(found->st.stx_mode))
-    return cli_rpc_failed(path, EISDIR, NULL);
+    return cli_fail_errno(path, EISDIR, NULL);
   /* The daemon can replace or delete a file whose record is unreadable. */
   if (found->error != 0 && found->error != ENOENT &&
       (found->error != EIO || strchr(found->rest, '/') != NULL))
     return cli_rpc_failed_in_store(store, path, found->error);
   if (cli_refuse_reserved(path, found->key) ||
-      (key->entry->action.verb != CLI_VERB_REQUIRE && cli_refuse_covered(store, found->key)))
+      (key->entry->action.kind != QFS_KEY_REQUIRE && cli_refuse_covered(store, found->key)))
     return CLI_FAILED;
-  if (cli_rpc_is_too_long(found->key))
-    return cli_rpc_failed(path, ENAMETOOLONG, NULL);
-  if (key->entry->action.verb == CLI_VERB_PUT && found->error == 0 &&
+  if (cli_key_is_too_long(found->key))
+    return cli_fail_errno(path, ENAMETOOLONG, NULL);
+  if (key->entry->action.kind == QFS_KEY_PUT && found->error == 0 &&
       cli_refuse_own_lock(path, &found->st))
     return CLI_FAILED;
   /* The daemon would otherwise have to keep the old file for this process. */
   if (found->file >= 0)
     close(g_steal_fd(&found->file));
   key->name = g_strdup(found->key);
-  key->anchor = cli_rpc_anchor(found);
-  key->first_name = strchr(found->rest, '/') != NULL ? cli_rpc_first_name(found) : NULL;
+  key->anchor = cli_path_anchor(found);
+  key->first_name = strchr(found->rest, '/') != NULL ? cli_path_first_name(found) : NULL;
   return CLI_OK;
 }
 
@@ -161,9 +161,9 @@ static int make_parents(Attempt *attempt) {
   int status = CLI_OK;
   for (guint i = 0; i < attempt->n_keys; i++) {
     Key *key = &attempt->keys[i];
-    if (key->first_name == NULL || key->entry->action.verb != CLI_VERB_PUT)
+    if (key->first_name == NULL || key->entry->action.kind != QFS_KEY_PUT)
       continue;
-    const int error = cli_rpc_make_parents(key->found);
+    const int error = cli_path_make_parents(key->found);
     if (error != 0)
       return cli_rpc_failed_in_store(attempt->top->store, key->found->absolute, error);
     status = AGAIN;
@@ -183,23 +183,23 @@ static int add_step(Attempt *attempt, Key *key) {
   if (step == attempt->steps + attempt->n_steps)
     attempt->steps[attempt->n_steps++] = (CliStep){.key = name, .anchor = key->anchor};
   key->step = step;
-  CliAction action = key->entry->action;
+  QfsKeyAction action = key->entry->action;
   if (key->first_name !=
       NULL) { /* A change is never carried out here, but it tests the permission. */
     const gboolean tests =
-        step->action.verb == CLI_VERB_REQUIRE && (action.verb == CLI_VERB_PUT || !is_doomed(key));
-    action = (CliAction){.verb = tests ? action.verb : CLI_VERB_REQUIRE,
-                         .has_condition = !step->action.has_condition};
+        step->action.kind == QFS_KEY_REQUIRE && (action.kind == QFS_KEY_PUT || !is_doomed(key));
+    action = (QfsKeyAction){.kind = tests ? action.kind : QFS_KEY_REQUIRE,
+                            .has_condition = !step->action.has_condition};
   }
-  const gboolean changes = action.verb != CLI_VERB_REQUIRE;
-  if ((changes && step->action.verb != CLI_VERB_REQUIRE) ||
+  const gboolean changes = action.kind != QFS_KEY_REQUIRE;
+  if ((changes && step->action.kind != QFS_KEY_REQUIRE) ||
       (action.has_condition && step->action.has_condition &&
        action.if_timestamp != step->action.if_timestamp)) {
     cli_fail(CLI_CODE_USAGE, "txn: the key '%s' leads to %s/%s, which another step has too",
              key->entry->key, attempt->top->store->path, name);
     return CLI_USAGE;
   }
-  const CliAction condition = action.has_condition ? action : step->action;
+  const QfsKeyAction condition = action.has_condition ? action : step->action;
   if (changes) {
     step->action = action;
     step->value = &key->entry->value;
@@ -235,7 +235,7 @@ static int report_conflicts(const Attempt *attempt) {
   int status = AGAIN;
   for (guint i = 0; i < attempt->n_keys; i++) {
     const Key *key = &attempt->keys[i];
-    const CliAction *action = &key->entry->action;
+    const QfsKeyAction *action = &key->entry->action;
     const guint64 stored = key->first_name == NULL ? key->step->timestamp : 0;
     const gboolean has_met = key->first_name == NULL && key->step->outcome != QFS_STEP_APPLIED,
                    fails = (has_met || is_doomed(key)) && action->has_condition &&
@@ -299,7 +299,7 @@ static int try_once(const CliPath *top, const char *path, const GPtrArray *entri
     status = is_quick ? resolve_quickly(&attempt, key) : resolve(&attempt, key);
   }
   for (guint i = 0; status == CLI_OK && i < attempt.n_keys; i++)
-    if (attempt.keys[i].entry->action.verb == CLI_VERB_DELETE && !is_rehearsal(&attempt))
+    if (attempt.keys[i].entry->action.kind == QFS_KEY_DELETE && !is_rehearsal(&attempt))
       g_clear_pointer(&attempt.keys[i].first_name, g_free);
   /* The keys that have a directory come first, so that their own checks prevail. */
   for (guint i = 0; status == CLI_OK && i < 2 * attempt.n_keys; i++)
@@ -322,7 +322,7 @@ int cli_txn_run(const CliPath *top, const char *path, const GPtrArray *entries) 
     if (status != AGAIN)
       return status;
   }
-  return cli_rpc_failed(path, EBUSY,
+  return cli_fail_errno(path, EBUSY,
                         "the directories of the keys kept changing; no key was changed");
 }
 

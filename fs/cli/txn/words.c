@@ -53,11 +53,11 @@ static int refuse(Step step, const CliEntry *entry, const char *operand, const c
 }
 
 static int apply(Step step, CliEntry *entry, const char *operand) {
-  CliAction *action = &entry->action;
+  QfsKeyAction *action = &entry->action;
   const gboolean is_repeated = step == CHECK  ? action->has_condition
                                : step == TTL  ? action->ttl_ms != 0
                                : step == MODE ? action->has_mode
-                                              : action->verb != CLI_VERB_REQUIRE;
+                                              : action->kind != QFS_KEY_REQUIRE;
   if (is_repeated) {
     cli_fail(CLI_CODE_USAGE, "txn: the key '%s' has more than one %s", entry->key,
              step == CHECK || step >= TTL ? step_names[step] : "change");
@@ -80,7 +80,7 @@ static int apply(Step step, CliEntry *entry, const char *operand) {
     return cli_entry_parse_mode(entry, operand)
                ? CLI_OK
                : refuse(step, entry, operand, "an octal number from 0 to 777");
-  action->verb = step == DELETE ? CLI_VERB_DELETE : CLI_VERB_PUT;
+  action->kind = step == DELETE ? QFS_KEY_DELETE : QFS_KEY_PUT;
   if (step == DELETE)
     return CLI_OK;
   GBytes *value = step == LOAD ? load(operand) : g_bytes_new(operand, strlen(operand));
@@ -115,7 +115,7 @@ int cli_parse_steps(char **words, GPtrArray *entries) {
   }
   for (guint i = 0; entries->len <= QFS_BATCH_KEYS_MAX && i < entries->len; i++) {
     const CliEntry *entry = entries->pdata[i];
-    if (entry->action.verb != CLI_VERB_PUT &&
+    if (entry->action.kind != QFS_KEY_PUT &&
         (entry->action.has_mode || entry->action.ttl_ms != 0)) {
       cli_fail(CLI_CODE_USAGE, "txn: the step '%s' needs a put or load of the key '%s'",
                entry->action.has_mode ? "mode" : "ttl", entry->key);

@@ -1,9 +1,9 @@
 /* diff.c - reads both versions of each changed name, and pairs them. See diff.h. */
 #include "fs/cli/history/common/diff.h"
 
-#include "fs/cli/common/channel.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
+#include "fs/cli/copy/channel.h"
 #include "fs/cli/history/common/compare.h"
 #include "storage/record/hash.h"
 #include "storage/record/opening.h"

@@ -1,8 +1,8 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/common/history.h"
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
-#include "fs/cli/common/rpc.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/record.h"

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "fs/cli/client/descriptor.h"
 #include "fs/cli/common/store_choice.h"
 #include "fs/cli/history/common/errors.h"
 #include "fs/util/json_text.h"

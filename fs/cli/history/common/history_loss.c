@@ -1,9 +1,9 @@
 /* history_loss.c - see history_loss.h. */
 #include "fs/cli/history/common/history_loss.h"
 
+#include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/rpc.h"
 #include "fs/cli/history/common/history.h"
 
 #include <string.h>

@@ -2,7 +2,8 @@
 #pragma once
 
 #include "cluster/settings.h"
-#include "fs/cli/common/path.h"
+#include "fs/cli/client/descriptor.h"
+#include "fs/cli/client/path.h"
 #include "fs/protocol/rpc_message.h"
 
 /* Says on standard error how much data `command` is about to discard by applying `changes` to the

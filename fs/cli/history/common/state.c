@@ -1,9 +1,9 @@
 /* state.c - names, opens and reads the states of a store. See state.h. */
 #include "fs/cli/history/common/state.h"
 #include "cluster/request.h"
-#include "fs/cli/common/channel.h"
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/output.h"
+#include "fs/cli/copy/channel.h"
 #include "fs/util/shell.h"
 
 CliState cli_state_of_snapshot(json_t *snapshot) {

@@ -6,7 +6,7 @@
 #include "fs/cli/history/rollback/trash_space.h"
 
 #include "cluster/multihost.h"
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/control/status/format.h"
 #include "fs/util/shell.h"

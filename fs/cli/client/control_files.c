@@ -1,8 +1,8 @@
 /* control_files.c - reads and writes the files in .quorumfs. See control_files.h. */
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
 
+#include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
-#include "fs/cli/common/rpc.h"
 #include "fs/control/control.h"
 #include "fs/daemon/options.h"
 #include "fs/util/failure.h"
@@ -81,14 +81,6 @@ static json_t *read_multihost_status(const CliStore *store) {
 gboolean cli_is_multihost(const CliStore *store) {
   g_autoptr(json_t) status = read_multihost_status(store);
   return status != NULL;
-}
-
-gboolean cli_lacks_replicas(const char *command, const CliStore *store) {
-  if (!cli_is_multihost(store))
-    return FALSE;
-  cli_fail(CLI_CODE_UNSUPPORTED,
-           "%s: " QFS_NO_REPLICAS "; run 'quorumfs status' to see the etcd members", command);
-  return TRUE;
 }
 
 /* Says why a host with `stale_reads` could not read from its copy in memory. */

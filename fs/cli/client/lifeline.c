@@ -1,5 +1,5 @@
 /* lifeline.c - see lifeline.h. */
-#include "fs/cli/common/lifeline.h"
+#include "fs/cli/client/lifeline.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cluster/settings.h"
-#include "fs/cli/common/path.h"
+#include "fs/cli/client/path.h"
 #include "fs/util/json_text.h"
 
 /* Returns the newly allocated contents of .quorumfs/NAME. On failure, returns NULL and sets
@@ -24,9 +24,6 @@ json_t *cli_parse_status(const char *text, GError **error);
 gboolean cli_status_is_multihost(json_t *status);
 /* Reads the status of `store` to answer the same question. */
 gboolean cli_is_multihost(const CliStore *store);
-/* Prints an error and returns TRUE if `store` uses the etcd engine. Such a store has
- * no replicas of its own, so commands that act on replicas do not apply to it. */
-gboolean cli_lacks_replicas(const char *command, const CliStore *store);
 /* Returns a static string that explains what the errno value `error` means for `store`,
  * or NULL if the standard error text is sufficient. */
 const char *cli_explain(const CliStore *store, int error);

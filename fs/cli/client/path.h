@@ -22,49 +22,11 @@
  */
 #pragma once
 
-#include <glib.h>
+#include "fs/cli/client/descriptor.h"
+
+#include "fs/cli/client/store.h"
+
 #include <sys/stat.h>
-
-/* A file descriptor that g_auto closes, or -1. Closing it preserves errno. */
-typedef int CliFd;
-void cli_fd_close(CliFd fd);
-G_DEFINE_AUTO_CLEANUP_FREE_FUNC(CliFd, cli_fd_close, -1)
-
-/* A mounted store. The mount is busy until this is freed. */
-typedef struct {
-  int root;       /* An O_PATH descriptor of the mount point. */
-  char *path;     /* The absolute path of the mount point, for messages. */
-  char *own_path; /* That path in the mount's own namespace. */
-  GPtrArray
-      *covers; /* The keys on which the caller has mounts that keep changes from reaching them. */
-  GPtrArray *hidden; /* Those of them whose mounts do not show the same key again. Borrows them. */
-  int rpc;           /* A handle of .quorumfs/rpc that serves all requests (cli_rpc_keep), or -1. */
-} CliStore;
-
-/* Opens the store that is mounted at exactly `mountpoint`. On failure, prints nothing, returns NULL
- * and sets errno, which is ENOTCONN if no whole store is mounted there. */
-CliStore *cli_store_at(const char *mountpoint);
-void cli_store_free(CliStore *store); /* Accepts NULL. */
-G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliStore, cli_store_free)
-
-/* Returns the borrowed key of the mount that hides `key`, or NULL. Makes no system call. */
-const char *cli_store_cover(const CliStore *store, const char *key);
-/* Likewise for reading, which a bind mount of a key onto itself allows. */
-const char *cli_store_hider(const CliStore *store, const char *key);
-/* Prints an error and returns TRUE if a mount hides `key`. */
-gboolean cli_refuse_covered(const CliStore *store, const char *key);
-
-/* Opens the relative `path` below the directory `top` with the open(2) flags `flags`. The path may
- * have any length but no "..", and "" means `top` itself. Returns a descriptor, or -1 and sets errno,
- * which is ELOOP or ENOTDIR for a symbolic link and EXDEV for a mount point. */
-int cli_open_below(int top, const char *path, int flags);
-/* Like openat(2), but follows no symbolic link. Unlike cli_open_below, it crosses mounts. */
-int cli_open_without_links(int dir, const char *path, int flags);
-/* Opens .quorumfs/NAME as cli_open_below does, or its public counterpart if the caller may not open
- * NAME. If `store` is NULL, fails with ENOTCONN. */
-int cli_open_control(const CliStore *store, const char *name, int flags);
-/* Returns why the open of `rpc` or `events` has failed with the errno value `error`, or NULL. */
-const char *cli_explain_refused_open(const CliStore *store, int error);
 
 typedef enum {
   CLI_PATH_FOLLOW = 1 << 0,  /* Follow a final symbolic link. A trailing slash always does. */

@@ -4,10 +4,10 @@
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/history/undelete_private.h"
 #include "fs/cli/history/when/choice.h"
 #include "fs/cli/history/when/timeline.h"
 #include "fs/cli/history/when/when.h"
+#include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/hash.h"
 

@@ -1,8 +1,8 @@
 /* own_locks.c - finds the locks that this process has inherited. See own_locks.h. */
-#include "fs/cli/common/own_locks.h"
+#include "fs/cli/client/own_locks.h"
 
+#include "fs/cli/client/lifeline.h"
 #include "fs/cli/common/error.h"
-#include "fs/cli/common/lifeline.h"
 #include "fs/ops/flock_query.h"
 
 #include <fcntl.h>

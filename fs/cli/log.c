@@ -1,6 +1,6 @@
 /* log.c - the `quorumfs log` command, which prints the timeline of a path (timeline.h). */
+#include "fs/cli/client/author.h"
 #include "fs/cli/common/arguments.h"
-#include "fs/cli/common/author.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"

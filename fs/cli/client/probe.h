@@ -27,3 +27,9 @@ gboolean cli_is_stopped(const char *path);
 /* Returns TRUE unless the daemon that serves `path` fails to respond within 2.5 s. In that case,
  * prints an error that names the daemon's process and explains how to kill it. */
 gboolean cli_check_responsive(const char *command, const char *path);
+/* Returns the newly allocated absolute form of `path` if it is the mount point of a store, and
+ * otherwise NULL. Follows no symbolic links, and contacts no daemon. */
+char *cli_as_mountpoint(const char *path);
+/* Returns a mount point that a message can use as an example: $QUORUMFS, or else one of the user's
+ * own. Returns NULL if there is none. Contacts no daemon. The caller frees the result. */
+char *cli_example_mount(void);

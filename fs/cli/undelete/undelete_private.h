@@ -1,7 +1,7 @@
 /* undelete_private.h - what the files of `quorumfs undelete` share. They run on the main thread. */
 #pragma once
 
-#include "fs/cli/common/path.h"
+#include "fs/cli/client/path.h"
 #include "fs/cli/history/common/state.h"
 #include "fs/cli/history/rollback/rollback.h"
 #include "fs/cli/history/trash/load.h"
@@ -43,25 +43,25 @@ typedef struct {
 
 /* The functions that return an int return an exit status, and have printed their errors. */
 
-/* ---- undelete_trash.c ---- */
+/* ---- trash.c ---- */
 
 /* Lists or restores what the trash has for the path. `entry` is the row that the user has named, or has
  * CLI_STATE_NONE. */
 int undelete_from_trash(Undelete *u, const CliState *entry);
 
-/* ---- undelete_restore.c ---- */
+/* ---- restore.c ---- */
 
 /* Restores u->removal, or else the path in the snapshot u->at, and reports the result. */
 int undelete_restore(Undelete *u);
 
-/* ---- undelete_list.c ---- */
+/* ---- list.c ---- */
 
 /* Appends an object to `entries` for each entry at and below `top`. */
 void undelete_list(const CliHistory *history, QfsDeleted *top, json_t *entries);
 /* Prints the `entries` from undelete_list. */
 int undelete_show_list(json_t *entries);
 
-/* ---- undelete_report.c ---- */
+/* ---- report.c ---- */
 
 /* Returns the name of the snapshot that is restored, or NULL if the files come from the trash. */
 const char *undelete_snapshot_name(const Undelete *u);

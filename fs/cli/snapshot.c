@@ -1,7 +1,8 @@
 /* snapshot.c - the `quorumfs snapshot` command, which creates, lists and deletes snapshots. */
+#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/probe.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
-#include "fs/cli/common/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/history/common/history.h"

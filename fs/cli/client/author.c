@@ -1,5 +1,5 @@
 /* author.c - names the authors of changes. See author.h. */
-#include "fs/cli/common/author.h"
+#include "fs/cli/client/author.h"
 
 #include <pwd.h>
 

@@ -1,7 +1,7 @@
 /* rpc.c - sends the requests of .quorumfs/rpc, and reports their failures. See rpc.h. */
-#include "fs/cli/common/rpc.h"
+#include "fs/cli/client/rpc.h"
 
-#include "fs/cli/common/control_files.h"
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/error.h"
 #include "storage/record/record.h"
 
@@ -15,23 +15,23 @@
 
 /* ---- Keys ---- */
 
-CliAnchor cli_rpc_anchor_above(const char *key, guint64 ino) {
-  CliAnchor anchor = {.ino = ino};
+QfsAnchor cli_anchor_above(const char *key, guint64 ino) {
+  QfsAnchor anchor = {.ino = ino};
   for (const char *at = key; *at != '\0'; at++)
     anchor.depth += *at == '/';
   return anchor;
 }
 
-CliAnchor cli_rpc_anchor(const CliPath *found) {
-  g_autofree char *first = cli_rpc_first_name(found);
-  return cli_rpc_anchor_above(first, found->dir_ino);
+QfsAnchor cli_path_anchor(const CliPath *found) {
+  g_autofree char *first = cli_path_first_name(found);
+  return cli_anchor_above(first, found->dir_ino);
 }
 
-char *cli_rpc_first_name(const CliPath *found) {
+char *cli_path_first_name(const CliPath *found) {
   return g_strndup(found->key, (gsize)(found->rest - found->key) + strcspn(found->rest, "/"));
 }
 
-int cli_rpc_make_parents(CliPath *found) {
+int cli_path_make_parents(CliPath *found) {
   for (const char *slash; (slash = strchr(found->rest, '/')) != NULL; found->rest = slash + 1) {
     g_autofree char *name = g_strndup(found->rest, (gsize)(slash - found->rest));
     if (mkdirat(found->dir, name, 0777) != 0 && errno != EEXIST)
@@ -46,7 +46,7 @@ int cli_rpc_make_parents(CliPath *found) {
   return 0;
 }
 
-gboolean cli_rpc_is_too_long(const char *key) {
+gboolean cli_key_is_too_long(const char *key) {
   g_auto(GStrv) names = g_strsplit(key, "/", -1);
   for (char **name = names; *name != NULL; name++)
     if (strlen(*name) > QFS_NAME_MAX)
@@ -130,7 +130,7 @@ int cli_rpc_ask(const CliStore *store, gboolean writes, const QfsRpcMessage *req
 
 /* ---- Errors ---- */
 
-int cli_rpc_failed(const char *path, int error, const char *explanation) {
+int cli_fail_errno(const char *path, int error, const char *explanation) {
   if (error == EPROTO)
     cli_fail(CLI_CODE_UNSUPPORTED, "%s: " CLI_OTHER_PROTOCOL, path);
   else if (explanation == NULL || *explanation == '\0')
@@ -142,6 +142,6 @@ int cli_rpc_failed(const char *path, int error, const char *explanation) {
 }
 
 int cli_rpc_failed_in_store(const CliStore *store, const char *path, int error) {
-  return cli_rpc_failed(path, error,
+  return cli_fail_errno(path, error,
                         error == ETIMEDOUT ? "the key was not changed" : cli_explain(store, error));
 }

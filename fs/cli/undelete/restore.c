@@ -1,7 +1,7 @@
-/* undelete_restore.c - runs the rollback of `quorumfs undelete`, which only adds files. */
+/* restore.c - runs the rollback of `quorumfs undelete`, which only adds files. */
 #include "fs/cli/common/error.h"
 #include "fs/cli/history/common/copy_file.h"
-#include "fs/cli/history/undelete_private.h"
+#include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/snapshot_name.h"
 
 /* Prints an error and returns TRUE if the --into directory already has an entry with the name of

@@ -5,9 +5,10 @@
  * by kill -9. A child process therefore makes the call, and the command continues if the child
  * takes too long.
  */
-#include "fs/cli/common/probe.h"
+#include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 #include "fs/daemon/daemon.h"
+#include "fs/daemon/ephemeral.h"
 #include "fs/daemon/remount.h"
 
 #include <poll.h>
@@ -123,4 +124,22 @@ gboolean cli_is_stopped(const char *path) {
     g_usleep(POLL_MS * 1000);
   }
   return FALSE;
+}
+
+char *cli_as_mountpoint(const char *path) {
+  g_autofree char *absolute = g_canonicalize_filename(path, NULL);
+  g_autoptr(QfsMount) mount = cli_mount_of(absolute);
+  return mount != NULL && strcmp(mount->path, absolute) == 0 ? g_steal_pointer(&absolute) : NULL;
+}
+
+char *cli_example_mount(void) {
+  const char *variable = g_getenv("QUORUMFS");
+  char *example = variable != NULL ? cli_as_mountpoint(variable) : NULL;
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  for (guint i = 0; example == NULL && i < mounts->len; i++) {
+    const QfsMount *mount = mounts->pdata[i];
+    if (mount->uid == geteuid() && !qfs_mount_is_partial(mount) && !qfs_ephemeral_has(mount->path))
+      example = g_strdup(mount->path);
+  }
+  return example;
 }

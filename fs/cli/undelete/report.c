@@ -1,9 +1,9 @@
-/* undelete_report.c - reports what `quorumfs undelete` has restored and left out. */
-#include "fs/cli/common/control_files.h"
+/* report.c - reports what `quorumfs undelete` has restored and left out. */
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/history/undelete_private.h"
 #include "fs/cli/history/when/timeline.h"
+#include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 

@@ -1,6 +1,6 @@
 /* line.c - writes the JSON line of a key, without holding a large value in memory. */
-#include "fs/cli/common/author.h"
-#include "fs/cli/dump/dump.h"
+#include "fs/cli/client/line.h"
+#include "fs/cli/client/author.h"
 #include "storage/record/decimal.h"
 #include "storage/record/hash.h"
 

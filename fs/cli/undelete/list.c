@@ -1,8 +1,8 @@
-/* undelete_list.c - `quorumfs undelete --list`, which prints the entries of the trash. */
-#include "fs/cli/common/author.h"
-#include "fs/cli/common/control_files.h"
+/* list.c - `quorumfs undelete --list`, which prints the entries of the trash. */
+#include "fs/cli/client/author.h"
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/history/undelete_private.h"
+#include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 

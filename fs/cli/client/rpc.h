@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "fs/cli/common/path.h"
+#include "fs/cli/client/path.h"
 #include "fs/protocol/rpc_message.h"
 
 /* ---- Requests ---- */
@@ -38,22 +38,22 @@ int cli_rpc_ask(const CliStore *store, gboolean writes, const QfsRpcMessage *req
 /* ---- Keys ---- */
 
 /* Returns the last directory that exists on the way to found->key. */
-CliAnchor cli_rpc_anchor(const CliPath *found);
+QfsAnchor cli_path_anchor(const CliPath *found);
 /* Returns the directory that contains `key`, given its inode number. */
-CliAnchor cli_rpc_anchor_above(const char *key, guint64 ino);
+QfsAnchor cli_anchor_above(const char *key, guint64 ino);
 /* Returns the newly allocated start of found->key, up to the first name after that directory. */
-char *cli_rpc_first_name(const CliPath *found);
+char *cli_path_first_name(const CliPath *found);
 /* Creates the missing parent directories of a path, and makes the last one its directory. This is
  * done through the mount, so that they get the attributes that mkdir(1) would give them. Returns 0
  * or an errno value. */
-int cli_rpc_make_parents(CliPath *found);
+int cli_path_make_parents(CliPath *found);
 /* Returns TRUE if `key` or one of its names is too long. */
-gboolean cli_rpc_is_too_long(const char *key);
+gboolean cli_key_is_too_long(const char *key);
 
 /* ---- Errors ---- */
 
 /* These functions print an error about `path`, and return the exit status. `explanation` may be NULL. */
-int cli_rpc_failed(const char *path, int error, const char *explanation);
+int cli_fail_errno(const char *path, int error, const char *explanation);
 /* For an error that has left the key alone. A timeout concerns an earlier step, such as the creation of
  * a parent directory. */
 int cli_rpc_failed_in_store(const CliStore *store, const char *path, int error);

@@ -1,9 +1,10 @@
-/* diff_command.c - the `quorumfs diff` command, which prints the changes (diff.h) since a snapshot. */
+/* diff.c - the `quorumfs diff` command, which prints the changes (diff.h) since a snapshot. */
+#include "fs/cli/history/common/diff.h"
+#include "fs/cli/client/probe.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/history/common/diff.h"
 #include "fs/cli/history/when/when.h"
 #include "fs/util/shell.h"
 

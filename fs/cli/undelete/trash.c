@@ -1,4 +1,4 @@
-/* undelete_trash.c - takes the files of `quorumfs undelete` from the trash, or asks which are meant.
+/* trash.c - takes the files of `quorumfs undelete` from the trash, or asks which are meant.
  *
  * The command loads the rows (trash/load.h), chooses the deletion to go back to (trash/start.h), and selects
  * the entry of each name (trash/select.h).
@@ -8,9 +8,9 @@
  * the rest, names the loss and exits with 1. So it does if the first part of the removal may have
  * expired, or if one process deleted a journal and then its database.
  */
-#include "fs/cli/common/control_files.h"
-#include "fs/cli/history/undelete_private.h"
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/history/when/offers.h"
+#include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 

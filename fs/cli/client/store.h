@@ -1,0 +1,37 @@
+/* store.h - a mounted store, and the other mounts inside it. path.h finds the store of a path.
+ *
+ * Threading: any thread may call cli_open_control. Call the other functions from the main thread.
+ */
+#pragma once
+
+#include "fs/cli/client/descriptor.h"
+
+/* A mounted store. The mount is busy until this is freed. */
+typedef struct {
+  int root;       /* An O_PATH descriptor of the mount point. */
+  char *path;     /* The absolute path of the mount point, for messages. */
+  char *own_path; /* That path in the mount's own namespace. */
+  GPtrArray
+      *covers; /* The keys on which the caller has mounts that keep changes from reaching them. */
+  GPtrArray *hidden; /* Those of them whose mounts do not show the same key again. Borrows them. */
+  int rpc;           /* A handle of .quorumfs/rpc that serves all requests (cli_rpc_keep), or -1. */
+} CliStore;
+
+/* Opens the store that is mounted at exactly `mountpoint`. On failure, prints nothing, returns NULL
+ * and sets errno, which is ENOTCONN if no whole store is mounted there. */
+CliStore *cli_store_at(const char *mountpoint);
+void cli_store_free(CliStore *store); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliStore, cli_store_free)
+
+/* Returns the borrowed key of the mount that hides `key`, or NULL. Makes no system call. */
+const char *cli_store_cover(const CliStore *store, const char *key);
+/* Likewise for reading, which a bind mount of a key onto itself allows. */
+const char *cli_store_hider(const CliStore *store, const char *key);
+/* Prints an error and returns TRUE if a mount hides `key`. */
+gboolean cli_refuse_covered(const CliStore *store, const char *key);
+
+/* Opens .quorumfs/NAME as cli_open_below does, or its public counterpart if the caller may not open
+ * NAME. If `store` is NULL, fails with ENOTCONN. */
+int cli_open_control(const CliStore *store, const char *name, int flags);
+/* Returns why the open of `rpc` or `events` has failed with the errno value `error`, or NULL. */
+const char *cli_explain_refused_open(const CliStore *store, int error);
