@@ -108,7 +108,7 @@ static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   qfs_txn_answer(txn, qfs_txn_put(txn, entry, tombstone), entry);
 }
 
-void qfs_rule_remove(QfsTxn *txn) {
+static void decide_removal(QfsTxn *txn) {
   const QfsRemoveFlags flags = txn->request->flags.remove;
   QfsName name;
   if (!qfs_name_read(txn, &name))
@@ -128,6 +128,12 @@ void qfs_rule_remove(QfsTxn *txn) {
     remove_name_of_file(txn, &name);
   else
     remove_entry(txn, &name);
+}
+
+void qfs_rule_remove(QfsTxn *txn) {
+  decide_removal(txn);
+  if (txn->request->flags.remove & QFS_REMOVE_DRY_RUN)
+    qfs_txn_discard_changes(txn);
 }
 
 /* Restores a file under an internal key after another host removed it without knowing that this

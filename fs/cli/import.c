@@ -9,6 +9,7 @@
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
+#include "fs/cli/common/find.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/tree/writer.h"
 

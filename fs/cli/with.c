@@ -11,6 +11,7 @@
 #include "fs/cli/common/child.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
+#include "fs/cli/common/find.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/mounting/mounting.h"
 #include "fs/daemon/daemon.h"

@@ -256,6 +256,11 @@ const char *qfs_key_name(const char *key) {
   return slash != NULL ? slash + 1 : key;
 }
 
+gboolean qfs_keys_are_siblings(const char *a, const char *b) {
+  const gsize len = (gsize)(qfs_key_name(a) - a);
+  return (gsize)(qfs_key_name(b) - b) == len && memcmp(a, b, len) == 0;
+}
+
 int qfs_key_order(const char *a, const char *b) {
   gsize a_len, b_len;
   const char *a_name, *b_name;

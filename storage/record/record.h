@@ -337,6 +337,8 @@ guint64 qfs_digest(gconstpointer data, gsize len);
  * "" and "". The internal key "/a" gives "/" and "a". */
 void qfs_key_split(const char *key, gsize *out_dir_len, const char **out_name);
 const char *qfs_key_name(const char *key); /* Returns a pointer to the name part within `key`. */
+/* Returns TRUE if two keys, or two paths, differ at most in their last names. */
+gboolean qfs_keys_are_siblings(const char *a, const char *b);
 /* Compares two keys by directory, then by name. Returns <0, 0 or >0. */
 int qfs_key_order(const char *a, const char *b);
 /* Joins a directory and a name into a newly allocated key. This reverses qfs_key_split. */

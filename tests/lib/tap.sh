@@ -529,8 +529,8 @@ failure_of() {
 sees_failure() { seen=$(state "$1") && [[ $seen == failed:* ]]; }
 
 # status_number NAME: prints a top-level number from status.json.
-status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
-is_durable() { is_over_etcd || grep -q '^  "sync_running" : false' "$mnt/.quorumfs/status.json"; }
+status_number() { sed -n "s/^  \"$1\": \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
+is_durable() { is_over_etcd || grep -q '^  "sync_running": false' "$mnt/.quorumfs/status.json"; }
 
 # rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must
 # agree. Last come whether its data is compressed, which may differ between replicas, and the stored data.

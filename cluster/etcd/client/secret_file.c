@@ -2,6 +2,7 @@
 #include "cluster/etcd/client/secret_file.h"
 
 #include "cluster/engine.h"
+#include "storage/os/plain_file.h"
 #include "storage/record/acl.h"
 
 #include <fcntl.h>
@@ -27,8 +28,7 @@ char *secret_file_read(const char *option, const char *path, GError **error) {
   }
   while (length > 0 && (text[length - 1] == '\n' || text[length - 1] == '\r'))
     text[--length] = '\0';
-  const char *mark = "\xef\xbb\xbf";
-  return g_strdup(g_str_has_prefix(text, mark) ? text + strlen(mark) : text);
+  return g_strdup(text + qfs_byte_order_mark_length(text, length));
 }
 
 /* ---- Privacy ---- */

@@ -8,7 +8,6 @@
 #include "fs/cli/client/control_files.h"
 #include "fs/cli/client/scan.h"
 #include "fs/cli/common/error.h"
-#include "fs/cli/dump/dump.h"
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/tree/tree.h"
 #include "storage/record/acl.h"
@@ -48,6 +47,7 @@ typedef struct {
   const CliSourceFile *compared; /* The file whose value the frames have, or NULL. */
   int fd;
   guint64 left; /* Its bytes that have not been compared. */
+  int result;   /* That of the last frame: 0, an errno value or REPORTED. */
 } Scan;
 
 static int refuse(const Scan *scan, CliCode code, CliReason reason, const char *text) {
@@ -150,8 +150,12 @@ static int take_name(Scan *scan, const QfsScanFrame *frame, const char *name) {
   const CliStore *store = scan->top->store;
   g_autofree char *path =
       store->hidden->len > 0 ? g_build_filename(scan->top->key, key, NULL) : NULL;
-  if (path != NULL && cli_store_hider(store, path) != NULL && cli_refuse_covered(store, path))
+  g_autoptr(GError) error = NULL;
+  if (path != NULL && cli_store_hider(store, path) != NULL &&
+      !cli_store_check_uncovered(store, path, &error)) {
+    cli_report(error);
     return REPORTED;
+  }
   if (frame->type == QFS_SCAN_FILE)
     return take_file(scan, frame, name + frame->name_len);
   g_autofree char *named = g_build_filename(scan->top->absolute, key, NULL);
@@ -165,8 +169,7 @@ static void end_comparison(Scan *scan) {
     cli_fd_close(g_steal_fd(&scan->fd));
 }
 
-static int take_frame(const QfsScanFrame *frame, const char *name, gpointer data) {
-  Scan *scan = data;
+static int compare_frame(Scan *scan, const QfsScanFrame *frame, const char *name) {
   const int result = frame->type == QFS_SCAN_FILE || frame->type == QFS_SCAN_ERROR
                          ? take_name(scan, frame, name)
                          : 0;
@@ -183,20 +186,25 @@ static int take_frame(const QfsScanFrame *frame, const char *name, gpointer data
   return 0;
 }
 
+static gboolean take_frame(const QfsScanFrame *frame, const char *name, gpointer data) {
+  Scan *scan = data;
+  scan->result = compare_frame(scan, frame, name);
+  return scan->result == 0;
+}
+
 static gboolean read_store(Scan *scan) {
-  const CliStore *store = scan->top->store;
-  g_autoptr(GString) paths = g_string_new(NULL);
-  g_string_printf(paths, "%s%c%s", store->path, '\0', scan->top->key);
-  g_autoptr(GBytes) data = g_bytes_new(paths->str, paths->len + 1);
-  const QfsRpcMessage request = {.verb = QFS_VERB_SCAN, .data = data, .scan.is_recursive = TRUE};
-  const int error = cli_scan(store, &request, take_frame, scan);
+  const CliPath *top = scan->top;
+  g_autoptr(GError) error = NULL;
+  const gboolean has_run = cli_scan(
+      top->store, &top->key, 1, (QfsScanOptions){.is_recursive = TRUE}, take_frame, scan, &error);
   end_comparison(scan);
-  if (error > 0)
-    cli_fail_errno(scan->top->absolute, error,
-                   error == ESTALE   ? "the store has changed too much meanwhile; try again"
-                   : error == EACCES ? cli_explain_refused_open(store, error)
-                                     : cli_explain(store, error));
-  return error == 0;
+  if (!has_run) {
+    g_prefix_error(&error, "%s: ", top->absolute);
+    cli_report(error);
+  } else if (scan->result > 0) {
+    cli_fail_errno(top->absolute, scan->result, NULL);
+  }
+  return has_run && scan->result == 0;
 }
 
 /* ---- The entries ---- */
@@ -205,12 +213,16 @@ static guint permissions(mode_t mode) {
   return mode & (S_ISDIR(mode) ? S_ISVTX | 0777 : 0777);
 }
 
+static CliEntryType type_of(mode_t mode) {
+  if (S_ISDIR(mode))
+    return CLI_ENTRY_DIRECTORY;
+  return S_ISLNK(mode) ? CLI_ENTRY_SYMLINK : CLI_ENTRY_VALUE;
+}
+
 static CliEntry *add_put(GPtrArray *entries, const CliSourceFile *file, guint mode,
                          QfsModeUse use) {
   CliEntry *entry = cli_entries_add(entries, g_strdup(file->key));
-  entry->type = S_ISDIR(file->mode)   ? CLI_ENTRY_DIRECTORY
-                : S_ISLNK(file->mode) ? CLI_ENTRY_SYMLINK
-                                      : CLI_ENTRY_VALUE;
+  entry->type = type_of(file->mode);
   entry->action =
       (QfsKeyAction){.kind = QFS_KEY_PUT, .has_mode = TRUE, .mode = mode, .mode_use = use};
   return entry;
@@ -284,19 +296,24 @@ static gboolean subtract(const Scan *scan, const CliSourceFile *file) {
   return TRUE;
 }
 
-/* Orders the puts of values, the puts of links, the other removals and those of directories. */
-static int rank(const CliEntry *entry) {
-  return entry->action.kind == QFS_KEY_PUT    ? entry->type == CLI_ENTRY_DIRECTORY ? 0
-                                                : entry->type == CLI_ENTRY_VALUE   ? 1
-                                                                                   : 2
-         : entry->type == CLI_ENTRY_DIRECTORY ? 4
-                                              : 3;
+/* The order in which entries are carried out. */
+typedef enum { PUT_DIRECTORY, PUT_VALUE, PUT_LINK, REMOVE_FILE, REMOVE_DIRECTORY } Turn;
+
+static Turn turn_of(const CliEntry *entry) {
+  static const Turn puts[] = {[CLI_ENTRY_DIRECTORY] = PUT_DIRECTORY,
+                              [CLI_ENTRY_VALUE] = PUT_VALUE,
+                              [CLI_ENTRY_SYMLINK] = PUT_LINK};
+  if (entry->action.kind == QFS_KEY_PUT)
+    return puts[entry->type];
+  return entry->type == CLI_ENTRY_DIRECTORY ? REMOVE_DIRECTORY : REMOVE_FILE;
 }
 
 /* A directory is removed after those inside it. */
 static gint by_turn(gconstpointer a, gconstpointer b) {
   const CliEntry *x = *(CliEntry *const *)a, *y = *(CliEntry *const *)b;
-  return rank(x) != rank(y) ? rank(x) - rank(y) : rank(x) == 4 ? strcmp(y->key, x->key) : 0;
+  if (turn_of(x) != turn_of(y))
+    return (int)turn_of(x) - (int)turn_of(y);
+  return turn_of(x) == REMOVE_DIRECTORY ? strcmp(y->key, x->key) : 0;
 }
 
 gboolean cli_difference_find(CliDifference *difference, const CliSource *source,

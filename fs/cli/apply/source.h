@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "fs/cli/client/path.h"
 #include "fs/cli/input/entry.h"
 
 typedef struct CliSourceFile CliSourceFile;

@@ -1,11 +1,8 @@
 /* control_files.c - reads and writes the files in .quorumfs. See control_files.h. */
 #include "fs/cli/client/control_files.h"
 
-#include "fs/cli/client/rpc.h"
-#include "fs/cli/common/error.h"
 #include "fs/control/control.h"
 #include "fs/daemon/options.h"
-#include "fs/util/failure.h"
 #include "storage/os/process.h"
 
 #include <errno.h>
@@ -39,19 +36,6 @@ int cli_write_control(const CliStore *store, const char *name, const char *text)
   return error;
 }
 
-const char *cli_control_strerror(int error) {
-  switch (error) {
-  case EACCES:
-    return "Permission denied; only root and the user who mounted the store may do that";
-  case EROFS:
-    return "the store is mounted read-only; unmount it and mount it again without '-o ro'";
-  case EPROTO:
-    return CLI_OTHER_PROTOCOL;
-  default:
-    return g_strerror(error);
-  }
-}
-
 json_t *cli_read_status(const CliStore *store, GError **error) {
   g_autofree char *text = cli_read_control(store, "status.json", error);
   return text != NULL ? cli_parse_status(text, error) : NULL;
@@ -72,37 +56,9 @@ gboolean cli_status_is_multihost(json_t *status) {
   return g_strcmp0(qfs_json_get_text(status, "engine", ""), "etcd") == 0;
 }
 
-/* Returns the status of `store` if it is a multi-host store, and otherwise NULL. */
-static json_t *read_multihost_status(const CliStore *store) {
-  g_autoptr(json_t) status = cli_read_status(store, NULL);
-  return status != NULL && cli_status_is_multihost(status) ? g_steal_pointer(&status) : NULL;
-}
-
 gboolean cli_is_multihost(const CliStore *store) {
-  g_autoptr(json_t) status = read_multihost_status(store);
-  return status != NULL;
-}
-
-/* Says why a host with `stale_reads` could not read from its copy in memory. */
-static const char *explain_unserved(json_t *status) {
-  if (!json_is_true(json_object_get(status, "copy_whole")))
-    return "etcd is not responding, and the copy in memory is incomplete; see 'quorumfs status'";
-  if (qfs_json_get_number(status, "copy_age_ms", 0) >
-      qfs_json_get_number(status, "stale_reads_ms", 0))
-    return "etcd is not responding, and the copy in memory is older than stale_reads allows";
-  return "etcd is not responding, and the copy in memory cannot serve locks, large files, or keys "
-         "that have just changed or expired";
-}
-
-const char *cli_explain(const CliStore *store, int error) {
-  g_autoptr(json_t) status =
-      qfs_failure_explain_multihost(error, FALSE) != NULL ? read_multihost_status(store) : NULL;
-  if (status == NULL)
-    return qfs_failure_explain(error);
-  if (error == EHOSTDOWN && qfs_json_get_number(status, "stale_reads_ms", 0) > 0)
-    return explain_unserved(status);
-  return qfs_failure_explain_multihost(error,
-                                       qfs_json_get_text(status, "bucket_error", NULL) != NULL);
+  g_autoptr(json_t) status = cli_read_status(store, NULL);
+  return cli_status_is_multihost(status);
 }
 
 gboolean cli_read_nodes(const CliStore *store, guint *out_nodes) {

@@ -13,8 +13,6 @@
 char *cli_read_control(const CliStore *store, const char *name, GError **error);
 /* Writes `text` and a newline to .quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const CliStore *store, const char *name, const char *text);
-/* Returns a static explanation of an errno value from cli_write_control or cli_rpc_ask. */
-const char *cli_control_strerror(int error);
 /* Reads and parses status.json of `store`. Returns its top-level object, which
  * the caller releases. On failure, returns NULL and sets *error. */
 json_t *cli_read_status(const CliStore *store, GError **error);
@@ -24,9 +22,6 @@ json_t *cli_parse_status(const char *text, GError **error);
 gboolean cli_status_is_multihost(json_t *status);
 /* Reads the status of `store` to answer the same question. */
 gboolean cli_is_multihost(const CliStore *store);
-/* Returns a static string that explains what the errno value `error` means for `store`,
- * or NULL if the standard error text is sufficient. */
-const char *cli_explain(const CliStore *store, int error);
 /* Reads the store's number of nodes from status.json. Returns FALSE if the file cannot be read. */
 gboolean cli_read_nodes(const CliStore *store, guint *out_nodes);
 /* Reads the daemon's PID and the store's directory from status.json at `mountpoint`. The

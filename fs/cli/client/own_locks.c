@@ -1,8 +1,8 @@
 /* own_locks.c - finds the locks that this process has inherited. See own_locks.h. */
 #include "fs/cli/client/own_locks.h"
 
+#include "fs/cli/client/failure.h"
 #include "fs/cli/client/lifeline.h"
-#include "fs/cli/common/error.h"
 #include "fs/ops/flock_query.h"
 
 #include <fcntl.h>
@@ -70,7 +70,7 @@ gboolean cli_may_inherit_file(const char *path) {
   return FALSE;
 }
 
-gboolean cli_refuse_own_lock(const char *path, const struct statx *file) {
+gboolean cli_check_own_lock(const char *path, const struct statx *file, GError **error) {
   const GArray *files = inherited_files();
   for (guint i = 0; i < files->len; i++) {
     const OpenFile *held = &g_array_index(files, OpenFile, i);
@@ -78,11 +78,11 @@ gboolean cli_refuse_own_lock(const char *path, const struct statx *file) {
         !(is_described_as(held->fd, "*\nlock:* FLOCK  ADVISORY  WRITE *") ||
           ioctl(held->fd, QFS_IOCTL_HAS_FLOCK) == 0))
       continue;
-    cli_fail(CLI_CODE_BUSY,
-             "%s: this command runs under a lock on the key, and replacing the key would let "
-             "others past that lock; use a separate lock file, such as %s.lock",
-             path, path);
-    return TRUE;
+    return cli_set_failure(
+        error, CLI_CODE_BUSY, CLI_REASON_NONE,
+        "%s: this command runs under a lock on the key, and replacing the key would let "
+        "others past that lock; use a separate lock file, such as %s.lock",
+        path, path);
   }
-  return FALSE;
+  return TRUE;
 }

@@ -16,5 +16,5 @@
 /* Returns FALSE if no inherited descriptor can belong to the file at `path`, judged by the last name alone.
  * This spares a lookup, but does not see through a final symbolic link. */
 gboolean cli_may_inherit_file(const char *path);
-/* Prints an error about `path` and returns TRUE if this process has inherited an exclusive lock on `file`. */
-gboolean cli_refuse_own_lock(const char *path, const struct statx *file);
+/* Fails with an error about `path` if this process has inherited an exclusive lock on `file`. */
+gboolean cli_check_own_lock(const char *path, const struct statx *file, GError **error);

@@ -2,9 +2,6 @@
 #include "fs/cli/client/path.h"
 
 #include "fs/cli/client/probe.h"
-#include "fs/cli/common/error.h"
-#include "fs/cli/common/output.h"
-#include "fs/cli/common/store_choice.h"
 #include "storage/os/process.h"
 
 #include <errno.h>
@@ -24,11 +21,11 @@ typedef struct {
   GString *text;          /* Its absolute path, or "" for the root directory. */
   gsize dir_len;          /* The length of the path of at->dir. */
   gboolean has_kept_link; /* See CLI_PATH_KEEP_STORE_LINKS. */
+  GError **error;
 } Walk;
 
 static gboolean fail(const Walk *walk, int error) {
-  cli_refuse(cli_code(error), cli_reason(error), "%s: %s", walk->given, g_strerror(error));
-  return FALSE;
+  return cli_set_errno(walk->error, walk->given, error, NULL);
 }
 
 /* Makes `fd`, which is -1 if errno has an error, the file that the walk has reached. Only cached
@@ -69,7 +66,7 @@ static int look_up(int dir, const char *name, gboolean is_last) {
   return is_last || (fd < 0 && errno == ENOTDIR) ? openat(dir, name, flags) : fd;
 }
 
-static gboolean step(Walk *walk, const char *name, gboolean is_last) {
+static gboolean take_name(Walk *walk, const char *name, gboolean is_last) {
   CliPath *at = walk->at;
   if (walk->has_kept_link) {
     g_string_append_printf(walk->text, "/%s", name);
@@ -132,12 +129,11 @@ static gboolean check_link(const Walk *walk, const char *link, uid_t owner, Link
   if (trust == LINK_TRUSTED || (walk->flags & CLI_PATH_CHANGES) == 0 ||
       (trust == LINK_TO_OWN_TARGET && target->error == 0 && target->st.stx_uid == owner))
     return TRUE;
-  cli_refuse(
-      CLI_CODE_DENIED, CLI_REASON_UNTRUSTED_LINK,
+  return cli_set_failure(
+      walk->error, CLI_CODE_DENIED, CLI_REASON_UNTRUSTED_LINK,
       "%s: %s (the symbolic link %s belongs to user %u, %s; if you trust the link, specify the "
       "target's path instead)",
       walk->given, g_strerror(EACCES), link, (guint)owner, reasons[trust]);
-  return FALSE;
 }
 
 /* Follows a link such as /proc/PID/root, whose text does not describe where it leads. A file is then
@@ -149,12 +145,11 @@ static gboolean check_link(const Walk *walk, const char *link, uid_t owner, Link
 static gboolean follow_in_kernel(Walk *walk, const char *name) {
   const CliPath *at = walk->at;
   if ((walk->flags & CLI_PATH_REDIRECTED) != 0) {
-    cli_refuse(
-        CLI_CODE_DENIED, CLI_REASON_UNTRUSTED_LINK,
+    return cli_set_failure(
+        walk->error, CLI_CODE_DENIED, CLI_REASON_UNTRUSTED_LINK,
         "%s: %s (another user's symbolic link leads through %s, a link in /proc; if you trust "
         "the link, specify the target's path instead)",
         walk->given, g_strerror(EACCES), walk->text->str);
-    return FALSE;
   }
   if (!jump(walk, openat(at->dir, name, O_PATH | O_CLOEXEC), NULL))
     return FALSE;
@@ -207,7 +202,7 @@ static gboolean walk_names(Walk *walk, const char *path, gboolean follows, gbool
   g_auto(GStrv) names = g_strsplit(path, "/", -1);
   for (char **name = names; *name != NULL; name++) {
     const gboolean is_last = ends_walk && name[1] == NULL;
-    if (!step(walk, *name, is_last))
+    if (!take_name(walk, *name, is_last))
       return FALSE;
     if (at->error == 0 && S_ISLNK(at->st.stx_mode) && (follows || name[1] != NULL) &&
         !keep_link(walk) && !follow(walk, *name, is_last))
@@ -223,22 +218,17 @@ static gboolean start_in_working_directory(Walk *walk) {
   return jump(walk, fd >= 0 ? fd : open(".", O_PATH | O_CLOEXEC), known);
 }
 
-CliPath *cli_resolve(const char *path, CliPathFlags flags) {
+CliPath *cli_path_resolve(const char *path, CliPathFlags flags, GError **error) {
   g_autoptr(CliPath) at = g_new(CliPath, 1);
   *at = (CliPath){.file = -1, .dir = -1, .followed = g_ptr_array_new_with_free_func(g_free)};
   g_autoptr(GString) text = g_string_new(NULL);
-  Walk walk = {.given = path, .flags = flags, .at = at, .text = text};
+  Walk walk = {.given = path, .flags = flags, .at = at, .text = text, .error = error};
   if ((*path != '/' && !start_in_working_directory(&walk)) ||
       !walk_names(&walk, path, (flags & CLI_PATH_FOLLOW) != 0, TRUE))
     return NULL;
   at->absolute = g_strdup(text->len > 0 ? text->str : "/");
   at->rest = at->absolute + walk.dir_len + (walk.dir_len < text->len);
   return g_steal_pointer(&at);
-}
-
-gboolean cli_check_links(const char *path) {
-  g_autoptr(CliPath) resolved = cli_resolve(path, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
-  return resolved != NULL;
 }
 
 void cli_path_free(CliPath *path) {

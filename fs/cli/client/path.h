@@ -1,4 +1,4 @@
-/* path.h - resolves the paths that commands are given, and opens files below a mount point.
+/* path.h - resolves the paths that commands are given, and finds their stores.
  *
  * A command may run as root in a tree that another user has prepared, so it follows these rules:
  *
@@ -15,15 +15,13 @@
  * - The daemon knows nothing of the mounts inside a store. A command that sends it a key must have
  *   resolved that key, or must ask cli_store_cover.
  *
- * Errors: a function that returns NULL has printed an error, unless its comment states otherwise.
- *
- * Threading: any thread may call cli_open_below and cli_open_control. Call the other functions from
- * the main thread. They block on the file systems along the path.
+ * Threading: call these functions from the main thread only. They block on the file systems along the path.
  */
 #pragma once
 
 #include "fs/cli/client/descriptor.h"
 
+#include "fs/cli/client/failure.h"
 #include "fs/cli/client/store.h"
 
 #include <sys/stat.h>
@@ -53,34 +51,28 @@ typedef struct {
   int dir;
   guint64 dir_ino;
   const char *rest;
-  /* cli_find sets the following members. `key` is the path relative to the mount point. */
+  /* cli_path_find sets the following members. `key` is the path relative to the mount point. */
   CliStore *store;
   const char *key;
 } CliPath;
 
 /* Resolves `path`, which may be anywhere. Fails only if it has no meaning: for a loop of links, a
  * link that must not be followed, or ".." after a name that is not a directory. */
-CliPath *cli_resolve(const char *path, CliPathFlags flags);
-/* Checks a path that will be opened by name and changed. Returns FALSE if cli_resolve fails. */
-gboolean cli_check_links(const char *path);
-/* Like cli_resolve, but also opens the store that contains the path. Fails if there is none, or if
+CliPath *cli_path_resolve(const char *path, CliPathFlags flags, GError **error);
+/* Like cli_path_resolve, but also opens the store that contains the path. Fails if there is none, or if
  * its daemon is suspended, has died or denies access. */
-CliPath *cli_find(const char *path, CliPathFlags flags);
-/* Opens the store of `resolved`, which is the result of cli_resolve for `path`. Fails as cli_find
- * does, and then returns FALSE. */
-gboolean cli_path_open_store(CliPath *resolved, const char *path);
-/* Like cli_find for a path that must lead into `store`, which is not opened again. The result has a
+CliPath *cli_path_find(const char *path, CliPathFlags flags, GError **error);
+/* Opens the store of `resolved`, which is the result of cli_path_resolve for `path`. Fails as cli_path_find
+ * does. */
+gboolean cli_path_open_store(CliPath *resolved, const char *path, GError **error);
+/* Like cli_path_find for a path that must lead into `store`, which is not opened again. The result has a
  * `key`, but no `store`. It may lie in a read-only bind mount. */
-CliPath *cli_find_in(const CliStore *store, const char *path, CliPathFlags flags);
+CliPath *cli_path_find_in(const CliStore *store, const char *path, CliPathFlags flags,
+                          GError **error);
 /* Returns TRUE if `path` still leads to the directory `found` without any symbolic link. That is much faster
  * than resolving it again. */
 gboolean cli_path_is_current(const CliPath *found, const char *path);
 /* Like cli_path_is_current, but follows `path` only up to the mount point, and so does not ask the daemon. */
 gboolean cli_path_has_same_store(const CliPath *found, const char *path);
-/* Like cli_find, but also fails for the mount point, which cannot hold a value. */
-CliPath *cli_find_key(const char *path, CliPathFlags flags);
-/* Prints an error and returns TRUE if `key` is the reserved name .quorumfs or lies below it.
- * `key` is the result of cli_find for `path`. */
-gboolean cli_refuse_reserved(const char *path, const char *key);
 void cli_path_free(CliPath *path); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliPath, cli_path_free)

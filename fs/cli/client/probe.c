@@ -6,7 +6,7 @@
  * takes too long.
  */
 #include "fs/cli/client/probe.h"
-#include "fs/cli/common/error.h"
+#include "fs/cli/client/failure.h"
 #include "fs/daemon/daemon.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/remount.h"
@@ -48,26 +48,28 @@ static int daemon_of(const QfsMount *mount) {
   return pid > 0 && kill(pid, 0) == 0 ? pid : 0;
 }
 
-static void report_stopped(const char *where, int pid) {
-  cli_fail(CLI_CODE_NO_ANSWER,
-           "%s: the daemon (process %d) is suspended; resume it with 'kill -CONT %d', or terminate "
-           "it with 'kill -9 %d'",
-           where, pid, pid, pid);
+static gboolean fail_as_stopped(const char *where, int pid, GError **error) {
+  return cli_set_failure(
+      error, CLI_CODE_NO_ANSWER, CLI_REASON_NONE,
+      "%s: the daemon (process %d) is suspended; resume it with 'kill -CONT %d', or terminate "
+      "it with 'kill -9 %d'",
+      where, pid, pid, pid);
 }
 
-static void report(const char *command, const char *path) {
+static gboolean fail_as_silent(const char *path, GError **error) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
   const int pid = mount != NULL ? daemon_of(mount) : 0;
-  g_autofree char *where = g_strdup_printf("%s: %s", command, mount != NULL ? mount->path : path);
+  const char *where = mount != NULL ? mount->path : path;
   if (pid == 0)
-    cli_fail(CLI_CODE_NO_ANSWER, "%s: the daemon is not responding", where);
-  else if (qfs_process_is_stopped(pid))
-    report_stopped(where, pid);
-  else
-    cli_fail(CLI_CODE_NO_ANSWER,
-             "%s: the daemon (process %d) is not responding; terminate it with 'kill -9 %d' and "
-             "mount again; no acknowledged write will be lost",
-             where, pid, pid);
+    return cli_set_failure(error, CLI_CODE_NO_ANSWER, CLI_REASON_NONE,
+                           "%s: the daemon is not responding", where);
+  if (qfs_process_is_stopped(pid))
+    return fail_as_stopped(where, pid, error);
+  return cli_set_failure(
+      error, CLI_CODE_NO_ANSWER, CLI_REASON_NONE,
+      "%s: the daemon (process %d) is not responding; terminate it with 'kill -9 %d' and "
+      "mount again; no acknowledged write will be lost",
+      where, pid, pid);
 }
 
 CliProbeResult cli_probe_for(const char *path, int wait_ms) {
@@ -105,25 +107,20 @@ CliProbeResult cli_probe(const char *path) {
   return cli_probe_for(path, ANSWER_MS);
 }
 
-gboolean cli_check_responsive(const char *command, const char *path) {
-  if (cli_probe(path) != CLI_PROBE_TIMEOUT)
-    return TRUE;
-  report(command, path);
-  return FALSE;
+gboolean cli_probe_check_responsive(const char *path, GError **error) {
+  return cli_probe(path) != CLI_PROBE_TIMEOUT || fail_as_silent(path, error);
 }
 
-gboolean cli_is_stopped(const char *path) {
+gboolean cli_probe_check_running(const char *path, GError **error) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
   const int pid = mount != NULL ? daemon_of(mount) : 0;
   const gint64 until_us = g_get_monotonic_time() + ANSWER_MS * 1000;
   while (pid != 0 && qfs_process_is_stopped(pid)) {
-    if (g_get_monotonic_time() >= until_us) {
-      report_stopped(mount->path, pid);
-      return TRUE;
-    }
+    if (g_get_monotonic_time() >= until_us)
+      return fail_as_stopped(mount->path, pid, error);
     g_usleep(POLL_MS * 1000);
   }
-  return FALSE;
+  return TRUE;
 }
 
 char *cli_as_mountpoint(const char *path) {

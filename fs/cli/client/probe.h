@@ -20,13 +20,12 @@ CliProbeResult cli_probe_for(const char *path, int wait_ms);
  * the path is compared with the mount table, so no daemon is contacted. The caller frees the
  * result. */
 QfsMount *cli_mount_of(const char *path);
-/* Prints an error and returns TRUE if the daemon that serves `path` is suspended (by SIGSTOP,
- * for example) and stays suspended for 2.5 s. No request is sent to the daemon, so a daemon that
- * is merely slow passes this check. */
-gboolean cli_is_stopped(const char *path);
-/* Returns TRUE unless the daemon that serves `path` fails to respond within 2.5 s. In that case,
- * prints an error that names the daemon's process and explains how to kill it. */
-gboolean cli_check_responsive(const char *command, const char *path);
+/* Fails if the daemon that serves `path` is suspended (by SIGSTOP, for example) and stays suspended for
+ * 2.5 s. No request is sent to the daemon, so a daemon that is merely slow passes this check. */
+gboolean cli_probe_check_running(const char *path, GError **error);
+/* Fails if the daemon that serves `path` does not respond within 2.5 s. The error names the daemon's
+ * process, and explains how to kill it. */
+gboolean cli_probe_check_responsive(const char *path, GError **error);
 /* Returns the newly allocated absolute form of `path` if it is the mount point of a store, and
  * otherwise NULL. Follows no symbolic links, and contacts no daemon. */
 char *cli_as_mountpoint(const char *path);

@@ -1,59 +1,37 @@
-/* rpc.h - the client of .quorumfs/rpc, whose protocol is in fs/protocol/rpc_message.h.
+/* rpc.h - the one call through which a command sends a request to the daemon. The protocol is in
+ * fs/protocol/rpc_message.h.
  *
- * Errors: a function that returns an exit status has printed its error.
+ * Errors: the code is an errno value, which is EPROTO if the daemon speaks another protocol. The message has
+ * no subject. It explains the value with the daemon's sentence, or else with cli_explain.
  *
  * Threading: one thread at a time may use a handle. Calls block until the daemon replies.
  */
 #pragma once
 
-#include "fs/cli/client/path.h"
+#include "fs/cli/client/failure.h"
+#include "fs/cli/client/store.h"
 #include "fs/protocol/rpc_message.h"
 
-/* ---- Requests ---- */
+/* An open handle of .quorumfs/rpc, which carries one request at a time. */
+typedef struct CliRpc CliRpc;
 
-typedef struct {
-  CliFd fd;
-  gboolean writes;   /* The handle can carry the verbs that change something. */
-  gboolean was_sent; /* The last request has arrived whole, and may have been executed. */
-  gboolean is_kept;  /* The descriptor belongs to the store. */
-} CliRpc;
+typedef enum {
+  CLI_RPC_WRITES = 1 << 0, /* The handle can also carry the verbs that change something. */
+  /* It is for the verbs that work on records, so opening it fails for a user who may not send those. */
+  CLI_RPC_RECORDS = 1 << 1,
+  CLI_RPC_ADMINISTERS = 1 << 2, /* It is for the verbs that administer the store. */
+} CliRpcFlags;
 
-/* Opens a handle. Returns 0 or an errno value; cli_rpc_close accepts *out in either case. */
-int cli_rpc_open(const CliStore *store, gboolean writes, CliRpc *out);
-/* Makes cli_rpc_open return the same handle until the store is freed, if the caller may write. That saves
+/* Opens a handle, which `store` must outlive. */
+CliRpc *cli_rpc_open(const CliStore *store, CliRpcFlags flags, GError **error);
+/* Makes cli_rpc_open use the same descriptor until the store is freed, if the caller may write. That saves
  * half of the daemon's round trips, but only one request may then be in progress. */
 void cli_rpc_keep(CliStore *store);
-void cli_rpc_close(CliRpc *rpc);
-G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliRpc, cli_rpc_close)
-/* Executes a request. Returns 0 or an errno value, which is EPROTO if the daemon speaks another protocol.
- * *out_reply is set if the daemon has replied, also with an error, and the caller frees it. */
-int cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, QfsRpcMessage **out_reply);
+void cli_rpc_close(CliRpc *rpc); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliRpc, cli_rpc_close)
+
+/* Executes a request, and returns the reply, which has the members that its verb promises. */
+QfsRpcMessage *cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, GError **error);
 /* Like cli_rpc_call, on a handle of its own. */
-int cli_rpc_ask(const CliStore *store, gboolean writes, const QfsRpcMessage *request,
-                QfsRpcMessage **out_reply);
-/* What every command says about EPROTO. */
-#define CLI_OTHER_PROTOCOL                                                                         \
-  "the daemon runs a different version of quorumfs; unmount the store and mount it again"
-
-/* ---- Keys ---- */
-
-/* Returns the last directory that exists on the way to found->key. */
-QfsAnchor cli_path_anchor(const CliPath *found);
-/* Returns the directory that contains `key`, given its inode number. */
-QfsAnchor cli_anchor_above(const char *key, guint64 ino);
-/* Returns the newly allocated start of found->key, up to the first name after that directory. */
-char *cli_path_first_name(const CliPath *found);
-/* Creates the missing parent directories of a path, and makes the last one its directory. This is
- * done through the mount, so that they get the attributes that mkdir(1) would give them. Returns 0
- * or an errno value. */
-int cli_path_make_parents(CliPath *found);
-/* Returns TRUE if `key` or one of its names is too long. */
-gboolean cli_key_is_too_long(const char *key);
-
-/* ---- Errors ---- */
-
-/* These functions print an error about `path`, and return the exit status. `explanation` may be NULL. */
-int cli_fail_errno(const char *path, int error, const char *explanation);
-/* For an error that has left the key alone. A timeout concerns an earlier step, such as the creation of
- * a parent directory. */
-int cli_rpc_failed_in_store(const CliStore *store, const char *path, int error);
+QfsRpcMessage *cli_rpc_ask(const CliStore *store, CliRpcFlags flags, const QfsRpcMessage *request,
+                           GError **error);

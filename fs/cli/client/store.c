@@ -1,10 +1,8 @@
 /* store.c - finds and opens the store that contains a path. See store.h and path.h. */
 #include "fs/cli/client/store.h"
 
+#include "fs/cli/client/path.h"
 #include "fs/cli/client/probe.h"
-#include "fs/cli/common/error.h"
-#include "fs/cli/common/output.h"
-#include "fs/cli/common/store_choice.h"
 #include "fs/control/control.h"
 #include "fs/daemon/remount.h"
 #include "fs/util/shell.h"
@@ -33,15 +31,6 @@ int cli_open_control(const CliStore *store, const char *name, int flags) {
   if (fd < 0 && errno == ENOENT)
     errno = EACCES;
   return fd;
-}
-
-const char *cli_explain_refused_open(const CliStore *store, int error) {
-  /* A caller who can reach the file is refused only if the daemon cannot check her rights. */
-  g_auto(CliFd) fd = error == EACCES ? cli_open_control(store, "rpc", O_PATH) : -1;
-  return fd < 0
-             ? NULL
-             : "the daemon cannot see your groups, because you or its /proc belong to another PID "
-               "namespace, or because /proc is mounted with hidepid";
 }
 
 /* ---- Opening a store ---- */
@@ -81,18 +70,17 @@ const char *cli_store_hider(const CliStore *store, const char *key) {
   return find_above(store->hidden, key);
 }
 
-static void report_covered(const char *path, const char *store) {
-  cli_refuse(CLI_CODE_OUTSIDE, CLI_REASON_INNER_MOUNT,
-             "%s: this path is on another filesystem that is mounted inside the store at %s", path,
-             store);
+static gboolean fail_as_covered(const char *path, const char *store, GError **error) {
+  return cli_set_failure(
+      error, CLI_CODE_OUTSIDE, CLI_REASON_INNER_MOUNT,
+      "%s: this path is on another filesystem that is mounted inside the store at %s", path, store);
 }
 
-gboolean cli_refuse_covered(const CliStore *store, const char *key) {
+gboolean cli_store_check_uncovered(const CliStore *store, const char *key, GError **error) {
   if (cli_store_cover(store, key) == NULL)
-    return FALSE;
+    return TRUE;
   g_autofree char *path = g_build_filename(store->path, key, NULL);
-  report_covered(path, store->path);
-  return TRUE;
+  return fail_as_covered(path, store->path, error);
 }
 
 static gboolean is_mount_point(int fd) {
@@ -229,10 +217,11 @@ CliStore *cli_store_at(const char *mountpoint) {
 
 /* If another user mounted the store without allow_other, the message names that cause, because the
  * kernel then denies access to everyone else, including root. */
-static void report_access_denied(const char *path, const char *absolute, const QfsMount *mount) {
+static void fail_as_denied(const char *path, const char *absolute, const QfsMount *mount,
+                           GError **error) {
   const struct passwd *user = mount->uid != geteuid() ? getpwuid(mount->uid) : NULL;
   if (user == NULL || access(mount->path, F_OK) == 0) {
-    cli_fail(CLI_CODE_DENIED, "%s: %s", path, g_strerror(EACCES));
+    cli_set_errno(error, path, EACCES, NULL);
     return;
   }
   g_autofree char *word = qfs_shell_word(absolute);
@@ -241,33 +230,36 @@ static void report_access_denied(const char *path, const char *absolute, const Q
           ? g_strdup("; unmount it and specify the store's directory instead")
           : g_strdup_printf("; run the command as that user: sudo -u %s %s %s", user->pw_name,
                             g_get_prgname(), word);
-  cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other)%s", path,
-           g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
+  cli_set_failure(error, CLI_CODE_DENIED, CLI_REASON_NONE,
+                  "%s: %s (user %s mounted it without allow_other)%s", path, g_strerror(EACCES),
+                  user->pw_name, geteuid() == 0 ? command : "");
 }
 
-static void report_unusable(const char *path, const char *absolute, const QfsMount *mount,
-                            int error) {
-  if (error == EACCES) {
-    report_access_denied(path, absolute, mount);
-  } else if (error == EXDEV) {
-    cli_fail(
-        CLI_CODE_NOT_MOUNTED,
+static void fail_as_unusable(const char *path, const char *absolute, const QfsMount *mount,
+                             int number, GError **error) {
+  if (number == EACCES) {
+    fail_as_denied(path, absolute, mount, error);
+  } else if (number == EXDEV) {
+    cli_set_failure(
+        error, CLI_CODE_NOT_MOUNTED, CLI_REASON_NONE,
         "%s: the store at %s was moved or is covered by another mount; specify an absolute path",
         path, mount->path);
-  } else if (cli_code(error) == CLI_CODE_NOT_MOUNTED) {
+  } else if (cli_code(number) == CLI_CODE_NOT_MOUNTED) {
     g_autofree char *command = qfs_remount_command(mount);
-    cli_fail(CLI_CODE_NOT_MOUNTED,
-             "%s: the daemon that served %s is no longer running; run 'quorumfs umount' on that "
-             "mount point, or mount again with: %s",
-             path, mount->path, command);
+    cli_set_failure(
+        error, CLI_CODE_NOT_MOUNTED, CLI_REASON_NONE,
+        "%s: the daemon that served %s is no longer running; run 'quorumfs umount' on that "
+        "mount point, or mount again with: %s",
+        path, mount->path, command);
   } else {
-    cli_fail(cli_code(error), "%s: %s", path, g_strerror(error));
+    cli_set_errno(error, path, number, NULL);
   }
 }
 
 /* The command does not continue through another mount of the store, because that would evade the
  * bind mount's options. */
-static void report_partial_mount(const char *path, const char *key, const QfsMount *part) {
+static void fail_as_partial(const char *path, const char *key, const QfsMount *part,
+                            GError **error) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   g_autofree char *other = NULL;
   for (guint i = 0; i < mounts->len && other == NULL; i++) {
@@ -275,10 +267,11 @@ static void report_partial_mount(const char *path, const char *key, const QfsMou
     if (whole->minor == part->minor && !qfs_mount_is_partial(whole))
       other = g_build_filename(whole->path, part->root, key, NULL);
   }
-  cli_fail(CLI_CODE_NOT_MOUNTED,
-           "%s: %s is a bind mount of part of a store and lacks the .quorumfs directory that this "
-           "command needs; bind the store's whole mount point instead%s%s",
-           path, part->path, other != NULL ? ", or use the path " : "", other != NULL ? other : "");
+  cli_set_failure(
+      error, CLI_CODE_NOT_MOUNTED, CLI_REASON_NONE,
+      "%s: %s is a bind mount of part of a store and lacks the .quorumfs directory that this "
+      "command needs; bind the store's whole mount point instead%s%s",
+      path, part->path, other != NULL ? ", or use the path " : "", other != NULL ? other : "");
 }
 
 /* Returns the whole store in which the mount point of `mount` lies, or NULL. Accepts NULL. */
@@ -302,29 +295,32 @@ static char *example_key_path(const char *path, const CliPath *resolved) {
   return qfs_shell_word(example);
 }
 
-static void report_outside(const char *path, const CliPath *resolved, const QfsMount *around) {
+static void fail_as_outside(const char *path, const CliPath *resolved, const QfsMount *around,
+                            GError **error) {
   g_autofree char *example = example_key_path(path, resolved);
   if (around != NULL)
-    report_covered(path, around->path);
+    fail_as_covered(path, around->path, error);
   else if (resolved->error == EACCES)
-    cli_fail(CLI_CODE_DENIED, "%s: %s", path, g_strerror(EACCES));
+    cli_set_errno(error, path, EACCES, NULL);
   else if (access("/proc/self/mountinfo", R_OK) != 0)
-    cli_fail(CLI_CODE_NOT_MOUNTED, "%s: cannot read the mount table; mount /proc first", path);
+    cli_set_failure(error, CLI_CODE_NOT_MOUNTED, CLI_REASON_NONE,
+                    "%s: cannot read the mount table; mount /proc first", path);
   else if (example != NULL)
-    cli_fail(
-        CLI_CODE_OUTSIDE, "%s: not in a mounted quorumfs store; give the key's path, such as %s%s",
-        path, example,
+    cli_set_failure(
+        error, CLI_CODE_OUTSIDE, CLI_REASON_NONE,
+        "%s: not in a mounted quorumfs store; give the key's path, such as %s%s", path, example,
         /* The first component may be the mount point of a store that is not mounted. */
         strchr(path, '/') != NULL ? ", or mount its store with 'quorumfs mount MOUNTPOINT'" : "");
   else
-    cli_fail(CLI_CODE_OUTSIDE, "%s: not in a mounted quorumfs store; %s",
-             resolved->links > 0 ? resolved->absolute : path,
-             faccessat(resolved->file, "store.conf", F_OK, 0) == 0
-                 ? "this is a store's directory, so specify its mount point instead"
-                 : "to mount one, run 'quorumfs mount MOUNTPOINT'");
+    cli_set_failure(error, CLI_CODE_OUTSIDE, CLI_REASON_NONE,
+                    "%s: not in a mounted quorumfs store; %s",
+                    resolved->links > 0 ? resolved->absolute : path,
+                    faccessat(resolved->file, "store.conf", F_OK, 0) == 0
+                        ? "this is a store's directory, so specify its mount point instead"
+                        : "to mount one, run 'quorumfs mount MOUNTPOINT'");
 }
 
-gboolean cli_path_open_store(CliPath *resolved, const char *path) {
+gboolean cli_path_open_store(CliPath *resolved, const char *path, GError **error) {
   /* A final directory may be an automount point, which the walk has not triggered. */
   const int entered =
       resolved->error == 0 && S_ISDIR(resolved->st.stx_mode) && *resolved->rest != '\0' &&
@@ -338,23 +334,26 @@ gboolean cli_path_open_store(CliPath *resolved, const char *path) {
   const gboolean is_whole = qfs_mount_is_ours(mount) && !qfs_mount_is_partial(mount);
   g_autoptr(QfsMount) around = is_whole ? NULL : store_around(mount);
   if (!qfs_mount_is_ours(mount) || around != NULL) {
-    report_outside(path, resolved, around);
+    fail_as_outside(path, resolved, around, error);
     return FALSE;
   }
   resolved->key = below(resolved->absolute, mount->path);
   if (resolved->key == NULL)
-    report_unusable(path, resolved->absolute, mount, EXDEV);
+    fail_as_unusable(path, resolved->absolute, mount, EXDEV, error);
   else if (qfs_mount_is_partial(mount))
-    report_partial_mount(path, resolved->key, mount);
+    fail_as_partial(path, resolved->key, mount, error);
   else if ((resolved->store = open_store(found.root, &found)) == NULL)
-    report_unusable(path, resolved->absolute, mount, errno);
+    fail_as_unusable(path, resolved->absolute, mount, errno, error);
   return resolved->store != NULL;
 }
 
-CliPath *cli_find(const char *path, CliPathFlags flags) {
-  g_autoptr(CliPath) resolved = cli_is_stopped(path) ? NULL : cli_resolve(path, flags);
-  return resolved != NULL && cli_path_open_store(resolved, path) ? g_steal_pointer(&resolved)
-                                                                 : NULL;
+CliPath *cli_path_find(const char *path, CliPathFlags flags, GError **error) {
+  if (!cli_probe_check_running(path, error))
+    return NULL;
+  g_autoptr(CliPath) resolved = cli_path_resolve(path, flags, error);
+  if (resolved == NULL || !cli_path_open_store(resolved, path, error))
+    return NULL;
+  return g_steal_pointer(&resolved);
 }
 
 static dev_t device_of(int fd) {
@@ -363,19 +362,20 @@ static dev_t device_of(int fd) {
   return makedev(st.stx_dev_major, st.stx_dev_minor);
 }
 
-CliPath *cli_find_in(const CliStore *store, const char *path, CliPathFlags flags) {
-  g_autoptr(CliPath) found = cli_resolve(path, flags);
+CliPath *cli_path_find_in(const CliStore *store, const char *path, CliPathFlags flags,
+                          GError **error) {
+  g_autoptr(CliPath) found = cli_path_resolve(path, flags, error);
   if (found == NULL)
     return NULL;
   found->key = below(found->absolute, store->own_path);
   if (found->key != NULL && cli_store_hider(store, found->key) != NULL &&
-      cli_refuse_covered(store, found->key))
+      !cli_store_check_uncovered(store, found->key, error))
     return NULL;
   if (found->key != NULL &&
       device_of(found->file >= 0 ? found->file : found->dir) == device_of(store->root))
     return g_steal_pointer(&found);
-  cli_fail(CLI_CODE_OUTSIDE, "%s: %s leads out of the store at %s", cli_run.command, path,
-           store->path);
+  cli_set_failure(error, CLI_CODE_OUTSIDE, CLI_REASON_NONE, "%s leads out of the store at %s", path,
+                  store->path);
   return NULL;
 }
 
@@ -397,21 +397,4 @@ gboolean cli_path_has_same_store(const CliPath *found, const char *path) {
          statx(AT_FDCWD, found->store->own_path, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
          st.stx_ino == QFS_ROOT_NUMBER && st.stx_dev_major == found->st.stx_dev_major &&
          st.stx_dev_minor == found->st.stx_dev_minor;
-}
-
-CliPath *cli_find_key(const char *path, CliPathFlags flags) {
-  g_autoptr(CliPath) found = cli_find(path, flags);
-  if (found == NULL || *found->key != '\0')
-    return g_steal_pointer(&found);
-  cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE, "%s: this is the mount point, not a key",
-             path);
-  return NULL;
-}
-
-gboolean cli_refuse_reserved(const char *path, const char *key) {
-  if (strcmp(key, ".quorumfs") != 0 && !g_str_has_prefix(key, ".quorumfs/"))
-    return FALSE;
-  cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_INVALID_KEY, "%s: the name .quorumfs is reserved",
-             path);
-  return TRUE;
 }

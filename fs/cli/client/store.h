@@ -17,7 +17,7 @@ typedef struct {
   int rpc;           /* A handle of .quorumfs/rpc that serves all requests (cli_rpc_keep), or -1. */
 } CliStore;
 
-/* Opens the store that is mounted at exactly `mountpoint`. On failure, prints nothing, returns NULL
+/* Opens the store that is mounted at exactly `mountpoint`. On failure, returns NULL
  * and sets errno, which is ENOTCONN if no whole store is mounted there. */
 CliStore *cli_store_at(const char *mountpoint);
 void cli_store_free(CliStore *store); /* Accepts NULL. */
@@ -27,11 +27,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliStore, cli_store_free)
 const char *cli_store_cover(const CliStore *store, const char *key);
 /* Likewise for reading, which a bind mount of a key onto itself allows. */
 const char *cli_store_hider(const CliStore *store, const char *key);
-/* Prints an error and returns TRUE if a mount hides `key`. */
-gboolean cli_refuse_covered(const CliStore *store, const char *key);
+/* Fails if a mount keeps changes from reaching `key`. */
+gboolean cli_store_check_uncovered(const CliStore *store, const char *key, GError **error);
 
 /* Opens .quorumfs/NAME as cli_open_below does, or its public counterpart if the caller may not open
  * NAME. If `store` is NULL, fails with ENOTCONN. */
 int cli_open_control(const CliStore *store, const char *name, int flags);
-/* Returns why the open of `rpc` or `events` has failed with the errno value `error`, or NULL. */
-const char *cli_explain_refused_open(const CliStore *store, int error);

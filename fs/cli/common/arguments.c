@@ -22,14 +22,6 @@ static int print_help(GOptionContext *context) {
   return cli_print(text->str) ? CLI_OK : CLI_FAILED;
 }
 
-gboolean cli_asks_for_json(char **argv) {
-  static const char *const spellings[] = {"--json", "-j", "-qj", "-jq", "-qjq", NULL};
-  for (char **word = argv + 1; *word != NULL && strcmp(*word, "--") != 0; word++)
-    if (g_strv_contains(spellings, *word))
-      return TRUE;
-  return FALSE;
-}
-
 /* Returns a new array of the GOptionEntries in `own`, which may be NULL, followed by the common
  * options of the running command. *out_json receives the value of --json when they are parsed. */
 static GArray *with_common_options(const GOptionEntry *own, gboolean *out_json) {
@@ -60,6 +52,26 @@ static const GOptionEntry *find_short(const GOptionEntry *entries, char name) {
     if (entry->short_name == name && name != '\0')
       return entry;
   return NULL;
+}
+
+/* Returns TRUE for a word such as "-rj", whose letters are options without values, and include -j. */
+static gboolean has_short_json(const GOptionEntry *entries, const char *word) {
+  if (*word != '-' || strchr(word, 'j') == NULL)
+    return FALSE;
+  for (const char *at = word + 1; *at != '\0'; at++) {
+    const GOptionEntry *entry = find_short(entries, *at);
+    const gboolean is_flag = entry != NULL && entry->arg == G_OPTION_ARG_NONE;
+    if (!is_flag && *at != 'j' && *at != 'q')
+      return FALSE;
+  }
+  return TRUE;
+}
+
+gboolean cli_asks_for_json(char **argv, const GOptionEntry *entries) {
+  for (char **word = argv + 1; *word != NULL && strcmp(*word, "--") != 0; word++)
+    if (strcmp(*word, "--json") == 0 || has_short_json(entries, *word))
+      return TRUE;
+  return FALSE;
 }
 
 /* Returns a pointer to the first short option letter in `word` that takes a value, or NULL if
@@ -175,7 +187,7 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   argc = (int)words->len - 1;
   g_autoptr(GError) error = NULL;
   *out_status = CLI_USAGE;
-  cli_run.json = (cli_run.traits & CLI_HAS_RESULT) != 0 && cli_asks_for_json(argv);
+  cli_run.json = (cli_run.traits & CLI_HAS_RESULT) != 0 && cli_asks_for_json(argv, entries);
   if (!g_option_context_parse(context, &argc, &left_argv, &error)) {
     const char *unknown = find_unknown_option(error);
     if (unknown != NULL)

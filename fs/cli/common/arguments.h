@@ -42,7 +42,7 @@ char *cli_take_last_path(char **arguments);
 /* Moves the first of `arguments` behind the others, if it is evidently a path. */
 void cli_move_path_to_end(char **arguments);
 /* Returns TRUE if the words after argv[0] include --json. This needs no valid arguments, so that
- * errors in them can be printed as JSON too. */
-gboolean cli_asks_for_json(char **argv);
+ * errors in them can be printed as JSON too. `entries` has the command's options, or is NULL. */
+gboolean cli_asks_for_json(char **argv, const GOptionEntry *entries);
 /* Prints the program version and the store schema version. Returns the exit status. */
 int cli_print_version(void);

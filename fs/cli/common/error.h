@@ -8,61 +8,9 @@
  */
 #pragma once
 
+#include "fs/cli/client/failure.h"
 #include "fs/util/exit_status.h"
 #include "fs/util/json_text.h"
-
-/* Error categories that scripts see with --json. error.c maps each category to its JSON string. */
-typedef enum {
-  CLI_CODE_FAILED, /* An error that fits no other category. */
-  CLI_CODE_USAGE,
-  CLI_CODE_OUTSIDE,     /* A path that the user gave is not in a store. */
-  CLI_CODE_NOT_MOUNTED, /* The store has been unmounted, or cannot be reached by this path. */
-  CLI_CODE_NO_ANSWER,   /* The daemon does not respond. */
-  CLI_CODE_NOT_A_KEY,   /* The path cannot hold a value (a directory, for example). */
-  CLI_CODE_NOT_FOUND,
-  CLI_CODE_CONFLICT,  /* The stored timestamp differs from the one given with --if-timestamp. */
-  CLI_CODE_AMBIGUOUS, /* The user must choose among several moments or versions. */
-  CLI_CODE_NO_QUORUM,
-  CLI_CODE_TIMEOUT, /* The request timed out, and its outcome is unknown. */
-  CLI_CODE_BLOCKED, /* A background job is blocked and will resume automatically. */
-  CLI_CODE_BUSY,
-  CLI_CODE_DENIED,
-  CLI_CODE_NO_SPACE,
-  CLI_CODE_TOO_LARGE,
-  CLI_CODE_OVERFLOW,
-  CLI_CODE_TOO_OLD, /* The changes after a token of `watch` are not all available. */
-  CLI_CODE_IO,
-  CLI_CODE_UNSUPPORTED, /* The store's engine does not support the command. */
-  CLI_CODE_WARNING,     /* Not an error: the command continues. */
-} CliCode;
-CliCode cli_code(int error); /* Returns the error category of the errno value `error`. */
-
-typedef enum {
-  CLI_REASON_NONE, /* The error is no documented refusal, and has no member "reason". */
-  CLI_REASON_INVALID_KEY,
-  CLI_REASON_WRONG_TYPE,
-  CLI_REASON_NOT_EMPTY,
-  CLI_REASON_HARD_LINK,
-  CLI_REASON_INNER_MOUNT,
-  CLI_REASON_UNTRUSTED_LINK,
-  CLI_REASON_LATER_DELETION,
-  CLI_REASON_EXPIRING_KEY,
-  CLI_REASON_EXPIRED,
-  CLI_REASON_TRANSACTION_LIMIT,
-  CLI_REASON_EMPTY_SOURCE,
-  CLI_REASON_NESTED_TREES,
-  CLI_REASON_WOULD_EXPOSE,
-  CLI_REASON_NO_VERSION,
-  CLI_REASON_SEVERAL_VERSIONS,
-  CLI_REASON_NOTHING_MISSING,
-  CLI_REASON_NAME_TAKEN,
-  CLI_REASON_DATABASE_JOURNAL,
-  CLI_REASON_TARGET_DIFFERS,
-} CliReason;
-
-/* Returns the reason for which the store refuses a key with the errno value `error`, or
- * CLI_REASON_NONE. */
-CliReason cli_reason(int error);
 
 /* Prints an error to standard error as one line: "quorumfs: " and the message, with control
  * characters escaped. If cli_parse has seen --json, the line is a JSON object with the members
@@ -101,3 +49,9 @@ void cli_announce_mount(const char *command, const char *mountpoint);
 /* Returns the exit status of the program for a command that has returned `status`. CLI_FAILED
  * becomes CLI_USAGE if an error with CLI_CODE_USAGE or CLI_CODE_OUTSIDE was printed since the last call. */
 int cli_exit_status(int status);
+
+/* Prints an error of the client. Returns CLI_UNKNOWN if a change may have been applied, and otherwise
+ * CLI_FAILED. */
+int cli_report(const GError *error);
+/* Prints the error that cli_set_errno makes of these arguments, and returns CLI_FAILED. */
+int cli_fail_errno(const char *subject, int number, const char *explanation);

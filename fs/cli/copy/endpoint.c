@@ -5,6 +5,7 @@
 #include "fs/cli/client/control_files.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
+#include "fs/cli/common/find.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/common/store_choice.h"
 #include "fs/cli/copy/channel.h"
@@ -68,15 +69,15 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
 }
 
 static int examine_mount(CopyEndpoint *endpoint, CliPath *resolved, const char *path) {
-  if (!cli_path_open_store(resolved, path))
-    return CLI_FAILED;
+  g_autoptr(GError) error = NULL;
+  if (!cli_path_open_store(resolved, path, &error))
+    return cli_report(error);
   endpoint->mounted = g_steal_pointer(&resolved->store);
   if (*resolved->key != '\0') {
     cli_fail(CLI_CODE_USAGE, "copy: %s: cannot copy part of a store; specify its mount point, %s",
              path, endpoint->mounted->path);
     return CLI_USAGE;
   }
-  g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel =
       copy_channel_open(endpoint->mounted, endpoint->is_target, &error);
   if (channel == NULL) {
@@ -97,8 +98,10 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
   if (g_regex_match_simple("^[\\w,]+=", argument, G_REGEX_RAW, 0))
     return examine_options(endpoint, argument);
   /* The source must be as trustworthy as the target, because its files end up there. */
-  g_autoptr(CliPath) resolved =
-      cli_is_stopped(argument) ? NULL : cli_resolve(argument, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
+  g_autoptr(GError) error = NULL;
+  if (!cli_probe_check_running(argument, &error))
+    return cli_report(error);
+  g_autoptr(CliPath) resolved = cli_resolve(argument, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
   if (resolved == NULL)
     return CLI_FAILED;
   g_autofree char *option = qfs_options_escape("store=", resolved->absolute),

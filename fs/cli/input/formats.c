@@ -159,9 +159,7 @@ static gboolean read_timestamps(const Reader *reader, const json_t *line, CliEnt
 
 static gboolean read_deadline(const Reader *reader, const json_t *line, QfsKeyAction *action) {
   const char *ttl = cli_member_text(line, "ttl"), *expires = cli_member_text(line, "expires");
-  if (ttl != NULL && expires != NULL)
-    return REFUSE(reader, "give either \"ttl\" or \"expires\"");
-  if (ttl != NULL)
+  if (ttl != NULL) /* It replaces the deadline of a line that was read from the store. */
     return qfs_range_parse(QFS_TTL_RANGE, ttl, &action->ttl_ms) || REFUSE_MEMBER(reader, "ttl");
   if (expires == NULL)
     return TRUE;
@@ -200,10 +198,11 @@ static gboolean set_value(const Reader *reader, CliEntry *entry, GBytes *value) 
 static gboolean read_type(const Reader *reader, const json_t *line, CliEntry *entry) {
   const char *type = cli_member_text(line, "type");
   const json_t *deletes = json_object_get(line, "delete");
-  entry->type = g_strcmp0(type, "directory") == 0 ? CLI_ENTRY_DIRECTORY
-                : g_strcmp0(type, "symlink") == 0 ? CLI_ENTRY_SYMLINK
-                                                  : CLI_ENTRY_VALUE;
-  if (type != NULL && entry->type == CLI_ENTRY_VALUE)
+  if (g_strcmp0(type, "directory") == 0)
+    entry->type = CLI_ENTRY_DIRECTORY;
+  else if (g_strcmp0(type, "symlink") == 0)
+    entry->type = CLI_ENTRY_SYMLINK;
+  else if (type != NULL)
     return REFUSE_MEMBER(reader, "type");
   if (json_is_true(deletes) && entry->type == CLI_ENTRY_DIRECTORY)
     return REFUSE(reader, "a directory cannot be deleted");

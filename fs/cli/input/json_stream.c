@@ -3,6 +3,7 @@
 
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -12,7 +13,10 @@
 #define BUFFER_BYTES (1 << 16)
 /* Enough for the beginning of an object, up to the end of its first name. */
 #define PEEK_BYTES 64
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define UTF8_MARK_BYTES 3
+/* UTF-16 is converted in memory. */
+#define UTF16_MIB_MAX 1024
+#define ENCODING_HINT "; the text must be UTF-8, or UTF-16 with a byte-order mark"
 
 struct CliJsonStream {
   int fd;
@@ -25,10 +29,9 @@ struct CliJsonStream {
   guint64 line; /* The line on which the last value begins, or 0 before the first. */
   gsize served; /* How many bytes Jansson has got for that value. */
   int error;
-  /* For UTF-16, the converter and the bytes that it has yet to convert. Otherwise NULL. */
-  GIConv converter;
-  char *raw;
-  gsize raw_len;
+  /* For UTF-16, the whole input as UTF-8, and how much of that has been read. Otherwise NULL. */
+  char *converted;
+  gsize converted_len, converted_at;
   CliJsonTake take; /* May be NULL. */
   gpointer take_data;
   int idle_ms;
@@ -45,8 +48,7 @@ CliJsonStream *cli_json_stream_new(int fd, const char *name, guint mib_max) {
 }
 
 void cli_json_stream_free(CliJsonStream *stream) {
-  g_clear_pointer(&stream->converter, g_iconv_close);
-  g_free(stream->raw);
+  g_free(stream->converted);
   g_free(stream);
 }
 
@@ -62,34 +64,18 @@ void cli_json_stream_split(CliJsonStream *stream, CliJsonTake take, gpointer dat
   stream->take_data = data;
 }
 
-/* Works like read(2), but yields UTF-8. Fails with EILSEQ if UTF-16 is invalid or cut off. */
-static ssize_t read_text(CliJsonStream *stream, char *out, gsize size) {
+/* Works like read(2), but yields UTF-8. */
+static gssize read_text(CliJsonStream *stream, char *out, gsize size) {
+  if (stream->converted != NULL) {
+    const gsize len = MIN(size, stream->converted_len - stream->converted_at);
+    memcpy(out, stream->converted + stream->converted_at, len);
+    stream->converted_at += len;
+    return (gssize)len;
+  }
   if (stream->on_idle != NULL &&
       poll(&(struct pollfd){stream->fd, POLLIN, 0}, 1, stream->idle_ms) <= 0)
     stream->on_idle(stream->idle_data);
-  if (stream->converter == NULL)
-    return TEMP_FAILURE_RETRY(read(stream->fd, out, size));
-  for (;;) {
-    char *in = stream->raw;
-    gsize room = size;
-    const gboolean is_invalid =
-        g_iconv(stream->converter, &in, &stream->raw_len, &out, &room) == (gsize)-1 &&
-        errno == EILSEQ;
-    memmove(stream->raw, in, stream->raw_len);
-    if (room < size)
-      return (ssize_t)(size - room);
-    const ssize_t got = is_invalid
-                            ? 0
-                            : TEMP_FAILURE_RETRY(read(stream->fd, stream->raw + stream->raw_len,
-                                                      BUFFER_BYTES - stream->raw_len));
-    if (got == 0 && stream->raw_len > 0) {
-      errno = EILSEQ;
-      return -1;
-    }
-    if (got <= 0)
-      return got;
-    stream->raw_len += (gsize)got;
-  }
+  return qfs_read_some(stream->fd, out, size);
 }
 
 static void count_lines(CliJsonStream *stream) {
@@ -124,29 +110,63 @@ static gboolean is_utf16_mark_next(CliJsonStream *stream) {
   return is_next(stream, "\xff\xfe") || is_next(stream, "\xfe\xff");
 }
 
-/* Hands the bytes that have been read over to a converter. Returns FALSE if the system has none. */
-static gboolean begin_utf16(CliJsonStream *stream) {
-  GIConv converter = g_iconv_open("UTF-8", "UTF-16");
-  if ((gintptr)converter == -1)
-    return FALSE;
-  stream->converter = converter;
-  stream->raw = g_memdup2(stream->buffer, BUFFER_BYTES);
-  stream->raw_len = stream->end;
-  stream->end = 0;
-  return TRUE;
+/* Returns the rest of the input, or NULL after printing an error. */
+static GString *read_all(CliJsonStream *stream) {
+  g_autoptr(GString) all = g_string_new(NULL);
+  for (; fill(stream, 1); stream->at = stream->end) {
+    g_string_append_len(all, stream->buffer + stream->at, (gssize)(stream->end - stream->at));
+    if (all->len > (gsize)UTF16_MIB_MAX << 20) {
+      cli_fail(CLI_CODE_USAGE, "%s: %s is UTF-16, which may have at most %u MiB; save it as UTF-8",
+               cli_run.command, stream->name, UTF16_MIB_MAX);
+      return NULL;
+    }
+  }
+  stream->newlines = 0;
+  return cli_json_stream_end(stream) == CLI_OK ? g_steal_pointer(&all) : NULL;
+}
+
+/* Reports the line in which the first `valid` bytes of the UTF-16 `raw` end. */
+static void refuse_utf16(CliJsonStream *stream, const GString *raw, gsize valid) {
+  g_autofree char *start = g_convert(raw->str, (gssize)valid, "UTF-8", "UTF-16", NULL, NULL, NULL);
+  stream->line = 1;
+  for (const char *at = start; at != NULL && *at != '\0'; at++)
+    stream->line += *at == '\n';
+  cli_json_stream_refuse(stream, "the UTF-16 text is invalid or cut off");
+}
+
+/* Replaces the input with its conversion to UTF-8. Returns an exit status. */
+static int convert_utf16(CliJsonStream *stream) {
+  g_autoptr(GString) raw = read_all(stream);
+  if (raw == NULL)
+    return CLI_FAILED;
+  g_autoptr(GError) error = NULL;
+  gsize valid;
+  stream->converted = g_convert(raw->str, (gssize)raw->len, "UTF-8", "UTF-16", &valid,
+                                &stream->converted_len, &error);
+  if (g_error_matches(error, G_CONVERT_ERROR, G_CONVERT_ERROR_NO_CONVERSION)) {
+    cli_error("%s: %s is UTF-16, for which this system has no converter; save it as UTF-8",
+              cli_run.command, stream->name);
+    return CLI_FAILED;
+  }
+  if (stream->converted != NULL && valid == raw->len)
+    return CLI_OK;
+  refuse_utf16(stream, raw, valid);
+  return CLI_USAGE;
 }
 
 /* Skips spaces and byte-order marks. Returns FALSE at the end of the input. */
 static gboolean find_value(CliJsonStream *stream) {
-  while (fill(stream, 1)) {
-    if (g_ascii_isspace(stream->buffer[stream->at]))
-      stream->at++;
-    else if (is_next(stream, BYTE_ORDER_MARK))
-      stream->at += strlen(BYTE_ORDER_MARK);
-    else
+  for (;;) {
+    fill(stream, UTF8_MARK_BYTES);
+    const char *next = stream->buffer + stream->at;
+    if (stream->at == stream->end)
+      return FALSE;
+    const gsize skipped =
+        g_ascii_isspace(*next) ? 1 : qfs_byte_order_mark_length(next, stream->end - stream->at);
+    if (skipped == 0)
       return TRUE;
+    stream->at += skipped;
   }
-  return FALSE;
 }
 
 static size_t serve(void *out, size_t size, void *data) {
@@ -160,15 +180,15 @@ static size_t serve(void *out, size_t size, void *data) {
   return size;
 }
 
-static gboolean is_in_other_encoding(CliJsonStream *stream) {
-  return is_utf16_mark_next(stream) ||
-         (fill(stream, 2) &&
-          (stream->buffer[stream->at] == 0) != (stream->buffer[stream->at + 1] == 0));
-}
-
 static void note_line(CliJsonStream *stream) {
   count_lines(stream);
   stream->line = stream->newlines + 1;
+}
+
+/* Text in another encoding fails at its first line, or at its first byte that is not UTF-8. */
+static const char *hint_for(const CliJsonStream *stream, const json_error_t *failure) {
+  return stream->line == 1 || json_error_code(failure) == json_error_invalid_utf8 ? ENCODING_HINT
+                                                                                  : "";
 }
 
 /* `flags` are added to Jansson's. */
@@ -176,11 +196,6 @@ static json_t *parse(CliJsonStream *stream, size_t flags) {
   find_value(stream);
   note_line(stream);
   stream->served = 0;
-  if (is_in_other_encoding(stream)) {
-    cli_json_stream_refuse(stream, "the encoding is unknown or mixed; save all of the text as "
-                                   "UTF-8, or as UTF-16 with a byte-order mark");
-    return NULL;
-  }
   json_error_t failure;
   /* etcd's identifiers exceed the range of Jansson's integers. */
   json_t *value = json_load_callback(serve, stream,
@@ -195,8 +210,9 @@ static json_t *parse(CliJsonStream *stream, size_t flags) {
   } else if (stream->error == 0) {
     const gboolean is_cut = json_error_code(&failure) == json_error_premature_end_of_input;
     stream->line += is_cut ? 0 : (guint64)MAX(failure.line, 1) - 1;
-    cli_json_stream_refuse(stream, "invalid JSON: %s",
-                           is_cut ? "the input is cut off" : failure.text);
+    cli_json_stream_refuse(stream, "invalid JSON: %s%s",
+                           is_cut ? "the input is cut off" : failure.text,
+                           hint_for(stream, &failure));
   }
   return value;
 }
@@ -251,10 +267,10 @@ static json_t *split_listing(CliJsonStream *stream) {
                              "invalid JSON: the name of a member is missing, invalid or repeated");
       return NULL;
     }
-    json_t *value = name == NULL || !expect(stream, ":") ? NULL
-                    : strcmp(name, "kvs") == 0 && skip(stream, "[")
-                        ? split_array(stream, TRUE)
-                        : parse(stream, JSON_DECODE_ANY);
+    if (name == NULL || !expect(stream, ":"))
+      return NULL;
+    const gboolean has_keys = strcmp(name, "kvs") == 0 && skip(stream, "[");
+    json_t *value = has_keys ? split_array(stream, TRUE) : parse(stream, JSON_DECODE_ANY);
     if (value == NULL)
       return NULL;
     json_object_set_new(listing, name, value);
@@ -264,33 +280,31 @@ static json_t *split_listing(CliJsonStream *stream) {
 
 static json_t *parse_outermost(CliJsonStream *stream) {
   note_line(stream);
-  if (stream->take == NULL || is_in_other_encoding(stream))
-    return parse(stream, 0);
-  return skip(stream, "[")                              ? split_array(stream, FALSE)
-         : is_listing_next(stream) && skip(stream, "{") ? split_listing(stream)
-                                                        : parse(stream, 0);
+  if (stream->take != NULL && skip(stream, "["))
+    return split_array(stream, FALSE);
+  if (stream->take != NULL && is_listing_next(stream) && skip(stream, "{"))
+    return split_listing(stream);
+  return parse(stream, 0);
 }
 
 /* ---- Values and lines ---- */
 
 json_t *cli_json_stream_next(CliJsonStream *stream, int *out_status) {
-  if (stream->line == 0 && is_utf16_mark_next(stream) && !begin_utf16(stream)) {
-    cli_error("%s: %s is UTF-16, for which this system has no converter; save it as UTF-8",
-              cli_run.command, stream->name);
-    *out_status = CLI_FAILED;
+  *out_status = stream->line == 0 && is_utf16_mark_next(stream) ? convert_utf16(stream) : CLI_OK;
+  if (*out_status != CLI_OK)
     return NULL;
-  }
   const gboolean has_value = find_value(stream);
   json_t *value = has_value ? parse_outermost(stream) : NULL;
-  *out_status = has_value && value == NULL ? CLI_FAILED : CLI_OK;
-  if (value == NULL && stream->error == EILSEQ) {
-    stream->line = stream->newlines + 1;
-    cli_json_stream_refuse(stream, "the UTF-16 text is invalid or cut off");
-    *out_status = CLI_USAGE;
-  } else if (value == NULL && stream->error != 0) {
+  if (value == NULL && stream->error != 0)
     *out_status = cli_json_stream_end(stream);
-  }
+  else if (value == NULL && has_value)
+    *out_status = CLI_FAILED;
   return value;
+}
+
+json_t *cli_json_parse_line(const char *line, gsize len, json_error_t *out_failure) {
+  const gsize mark = qfs_byte_order_mark_length(line, len);
+  return json_loadb(line + mark, len - mark, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, out_failure);
 }
 
 json_t *cli_json_stream_next_line(CliJsonStream *stream, int *out_status) {
@@ -308,12 +322,9 @@ json_t *cli_json_stream_next_line(CliJsonStream *stream, int *out_status) {
   if (line->len == 0 || stream->error != 0)
     return NULL;
   stream->line++;
-  const gsize mark = g_str_has_prefix(line->str, BYTE_ORDER_MARK) ? strlen(BYTE_ORDER_MARK) : 0;
   json_error_t failure;
-  json_t *value = line->len <= stream->served_max
-                      ? json_loadb(line->str + mark, line->len - mark,
-                                   JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &failure)
-                      : NULL;
+  json_t *value =
+      line->len <= stream->served_max ? cli_json_parse_line(line->str, line->len, &failure) : NULL;
   if (line->len > stream->served_max)
     cli_json_stream_refuse(stream, "a line may have at most %zu MiB", stream->served_max >> 20);
   else if (value == NULL)

@@ -25,6 +25,8 @@ void cli_json_stream_split(CliJsonStream *stream, CliJsonTake take, gpointer dat
 /* Returns the value on the next line, with whole numbers as integers. Otherwise returns NULL. *out_status is
  * then CLI_USAGE for a bad line, which has been reported and skipped, and CLI_OK at the end of the input. */
 json_t *cli_json_stream_next_line(CliJsonStream *stream, int *out_status);
+/* Parses one such line. On failure, prints nothing, returns NULL and sets *out_failure unless that is NULL. */
+json_t *cli_json_parse_line(const char *line, gsize len, json_error_t *out_failure);
 /* Returns the input that has been read but not used yet, and its length. Does not wait for more. */
 const char *cli_json_stream_pending(const CliJsonStream *stream, gsize *out_len);
 /* Drops the first `len` bytes of that, which are `lines` whole lines. */

@@ -1,6 +1,7 @@
 /* names.c - finds the keys of `txn` and `import` that cannot be files. */
 #include "fs/cli/input/entry.h"
 
+#include "fs/cli/client/key.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "storage/record/hash.h"

@@ -17,10 +17,11 @@ static gsize memory_bytes;
 static int spool = -1;
 static guint64 spool_size;
 
-static gboolean spool_failed(void) {
-  cli_fail(cli_code(errno), "%s: cannot keep the values in %s: %s; set TMPDIR to another directory",
-           cli_run.command, g_get_tmp_dir(), g_strerror(errno));
-  return FALSE;
+static gboolean spool_failed(GError **error) {
+  const int number = errno;
+  return cli_set_failure(error, cli_code(number), CLI_REASON_NONE,
+                         "%s: cannot keep the values in %s: %s; set TMPDIR to another directory",
+                         cli_run.command, g_get_tmp_dir(), g_strerror(number));
 }
 
 static gboolean open_spool(void) {
@@ -34,7 +35,12 @@ static gboolean open_spool(void) {
 
 static gboolean write_to_spool(gconstpointer data, gsize len) {
   spool_size += len;
-  return (open_spool() && qfs_write_all(spool, data, len)) || spool_failed();
+  if (open_spool() && qfs_write_all(spool, data, len))
+    return TRUE;
+  g_autoptr(GError) error = NULL;
+  spool_failed(&error);
+  cli_report(error);
+  return FALSE;
 }
 
 CliValue cli_value_of(GBytes *bytes) {
@@ -57,7 +63,9 @@ gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len) {
          write_to_spool(data, len);
 }
 
-gboolean cli_value_read(const CliValue *value, guint64 offset, gsize max, GByteArray *out) {
+gboolean cli_value_read(gconstpointer source, guint64 offset, gsize max, GByteArray *out,
+                        GError **error) {
+  const CliValue *value = source;
   const guint at = out->len, len = (guint)MIN(max, value->size - MIN(offset, value->size));
   if (len == 0)
     return TRUE;
@@ -68,5 +76,5 @@ gboolean cli_value_read(const CliValue *value, guint64 offset, gsize max, GByteA
   g_byte_array_set_size(out, at + len);
   errno = EIO;
   return pread(spool, out->data + at, len, (off_t)(value->offset + offset)) == (gssize)len ||
-         spool_failed();
+         spool_failed(error);
 }

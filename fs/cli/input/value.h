@@ -3,8 +3,6 @@
  * The first few megabytes stay in memory. The rest waits in an unnamed temporary file, which lasts until the
  * process exits. If that file cannot be created, all small values stay in memory.
  *
- * Errors: a function that returns FALSE has printed its error.
- *
  * Threading: call these functions from the main thread only.
  */
 #pragma once
@@ -19,7 +17,9 @@ typedef struct {
 
 /* Returns a value that stays in memory. Takes ownership of `bytes`. */
 CliValue cli_value_of(GBytes *bytes);
-/* Adds `len` bytes to a value that began as {0}. No other value may grow between two calls for one value. */
+/* Adds `len` bytes to a value that began as {0}. No other value may grow between two calls for one value.
+ * Returns FALSE after printing an error. */
 gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len);
-/* Appends up to `max` bytes of the value, from `offset` on, to `out`. */
-gboolean cli_value_read(const CliValue *value, guint64 offset, gsize max, GByteArray *out);
+/* The CliValueReader (client/change.h) of a CliValue. */
+gboolean cli_value_read(gconstpointer source, guint64 offset, gsize max, GByteArray *out,
+                        GError **error);

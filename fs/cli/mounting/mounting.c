@@ -13,6 +13,7 @@
 #include "fs/cli/client/control_files.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
+#include "fs/cli/common/find.h"
 #include "fs/cli/common/outdated_daemon.h"
 #include "fs/cli/common/output.h"
 #include "fs/daemon/daemon.h"

@@ -1,22 +1,23 @@
 /* put_and_delete.c - the commands `quorumfs put` and `quorumfs delete`, which change one key. */
 #include "cluster/hybrid_clock.h"
 #include "fs/cli/client/change.h"
-#include "fs/cli/client/own_locks.h"
+#include "fs/cli/client/explain.h"
+#include "fs/cli/client/key.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
+#include "fs/cli/common/find.h"
 #include "fs/cli/common/link_condition.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/history/common/history.h"
+#include "fs/cli/input/entry.h"
 #include "fs/cli/put/inotify_event.h"
 #include "fs/util/shell.h"
 #include "fs/util/ttl.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 /* The clock of a store shows a time between QFS_CLOCK_MIN_S and a day from now. */
@@ -46,18 +47,28 @@ static void explain_superseded(const Change *change, guint64 stored) {
            change->path, time, QFS_CLOCK_MS_SHIFT);
 }
 
+/* With --quiet, a conflict shows only in the exit status, because losing a race to another writer is not an
+ * error. */
+static int report_conflict(const Change *change, guint64 stored) {
+  g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, stored);
+  if (cli_refuse_link_condition(change->path, &change->action))
+    return CLI_FAILED;
+  if (cli_run.quiet)
+    return CLI_CONFLICT;
+  if (stored == 0)
+    cli_fail_conflict(NULL, timestamp, "%s: --if-timestamp does not match: the key does not exist",
+                      change->path);
+  else
+    cli_fail_conflict(NULL, timestamp,
+                      "%s: --if-timestamp does not match: the current timestamp is %s",
+                      change->path, timestamp);
+  return CLI_CONFLICT;
+}
+
 /* Prints the outcome of a change, given the timestamp that is now stored. In JSON that is a string,
- * because it can exceed the range of JSON numbers. With --quiet, a conflict shows only in the exit status,
- * because losing a race to another writer is not an error. */
+ * because it can exceed the range of JSON numbers. */
 static int print_outcome(const Change *change, QfsStepOutcome outcome, guint64 stored) {
   g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, stored);
-  if (outcome == QFS_STEP_CONFLICTS) {
-    if (!cli_run.quiet)
-      cli_fail_conflict(NULL, timestamp, "%s: --if-timestamp does not match: %s%s", change->path,
-                        stored == 0 ? "the key does not exist" : "the current timestamp is ",
-                        stored == 0 ? "" : timestamp);
-    return CLI_CONFLICT;
-  }
   g_autoptr(json_t) result = cli_json_result();
   qfs_json_set_text(result, "outcome", outcome == QFS_STEP_APPLIED ? "applied" : "superseded");
   qfs_json_set_text(result, "timestamp", timestamp);
@@ -70,6 +81,15 @@ static int print_outcome(const Change *change, QfsStepOutcome outcome, guint64 s
   return status;
 }
 
+/* For a dry run that the daemon would have applied. */
+static int print_prediction(const Change *change, gboolean exists) {
+  g_autoptr(json_t) result = cli_json_result();
+  qfs_json_set_text(result, "outcome", "applied");
+  qfs_json_set_flag(result, "exists", exists);
+  g_autofree char *word = qfs_shell_word(change->path);
+  return cli_confirm(result, "would delete %s%s\n", word, exists ? "" : ", which does not exist");
+}
+
 /* A put must return before its key expires, so the event may take only half of the time to live. */
 static void raise_inotify_event(const Change *change, const CliPath *found, gint64 sent_us) {
   if (change->action.ttl_ms == 0)
@@ -78,64 +98,49 @@ static void raise_inotify_event(const Change *change, const CliPath *found, gint
     cli_raise_inotify_event_until(found, sent_us + (gint64)change->action.ttl_ms * 1000 / 2);
 }
 
+static gboolean read_argument(gconstpointer text, guint64 offset, gsize max, GByteArray *out,
+                              GError **error) {
+  const char *rest = (const char *)text + offset;
+  g_byte_array_append(out, (const guint8 *)rest, (guint)strnlen(rest, max));
+  return TRUE;
+}
+
+static gboolean read_input(gconstpointer unused, guint64 offset, gsize max, GByteArray *out,
+                           GError **error) {
+  struct stat st;
+  const guint64 size = fstat(STDIN_FILENO, &st) == 0 ? (guint64)st.st_size : 0;
+  const guint start = out->len;
+  g_byte_array_set_size(out, start + (guint)max);
+  gsize len = 0;
+  for (gssize got = 1; got > 0 && len < max; len += (gsize)got) {
+    cli_progress_set(offset + len, size);
+    got = qfs_read_some(STDIN_FILENO, out->data + start + len, max - len);
+    if (got < 0)
+      return cli_set_failure(error, cli_code(errno), CLI_REASON_NONE,
+                             "cannot read standard input: %s", g_strerror(errno));
+  }
+  g_byte_array_set_size(out, start + (guint)len);
+  return TRUE;
+}
+
 static int send_step(const Change *change, const CliPath *found) {
-  /* A dry run asks about the first missing name. A deletion needs the same permission there. */
-  g_autofree char *key = cli_run.dry_run ? cli_path_first_name(found) : g_strdup(found->key);
-  g_autoptr(GBytes) bytes =
-      change->value != NULL ? g_bytes_new_static(change->value, strlen(change->value)) : NULL;
-  const CliValue value = bytes != NULL ? cli_value_of(bytes) : (CliValue){0};
-  CliStep step = {.key = key,
+  CliStep step = {.key = found->key,
                   .anchor = cli_path_anchor(found),
                   .action = change->action,
-                  .value = bytes != NULL ? &value : NULL};
-  CliRefusal refusal;
+                  .read = change->value != NULL ? read_argument : read_input,
+                  .value = change->value};
+  const CliChangeFlags flags = CLI_CHANGE_SINGLE | (cli_run.dry_run ? CLI_CHANGE_DRY_RUN : 0);
   const gint64 sent_us = g_get_monotonic_time();
-  const int status =
-      cli_batch_send(found->store, change->path, &step, 1,
-                     CLI_BATCH_SINGLE | (cli_run.dry_run ? CLI_BATCH_DRY_RUN : 0), &refusal);
-  refusal.step = NULL; /* The error names the path as it was given. */
-  if (refusal.error != 0)
-    return cli_batch_report(found->store, change->path, &refusal);
-  if (status == CLI_OK && change->action.kind == QFS_KEY_PUT && !cli_run.dry_run)
+  g_autoptr(GError) error = NULL;
+  if (!cli_change_send(found->store, change->path, &step, 1, flags, &error))
+    return cli_report(error);
+  if (step.outcome == QFS_STEP_CONFLICTS)
+    return report_conflict(change, step.timestamp);
+  if (step.outcome == QFS_STEP_APPLIED && cli_run.dry_run)
+    return print_prediction(change, found->error != ENOENT);
+  if (step.outcome == QFS_STEP_APPLIED && change->action.kind == QFS_KEY_PUT)
     raise_inotify_event(change, found, sent_us);
-  if (step.outcome == QFS_STEP_CONFLICTS &&
-      cli_refuse_link_condition(change->path, &change->action))
-    return CLI_FAILED;
-  return status == CLI_CONFLICT || (status == CLI_OK && !cli_run.dry_run)
-             ? print_outcome(change, step.outcome, step.timestamp)
-             : status;
-}
-
-/* Returns ENOTEMPTY for a directory that has files, another errno value if that is unknown, or 0. */
-static int check_emptiness(const CliPath *found) {
-  if (!S_ISDIR(found->st.stx_mode))
-    return 0;
-  g_autoptr(GPtrArray) names = cli_list_names(found->file);
-  return names == NULL ? errno : names->len > 0 ? ENOTEMPTY : 0;
-}
-
-/* Ends a `delete --dry-run` that the daemon has permitted, from what the mount shows. A newer
- * tombstone therefore goes unnoticed. */
-static int predict_deletion(const Change *change, const CliPath *found) {
-  const QfsKeyAction *action = &change->action;
-  char stored[32] = "0";
-  const int error = found->error == 0 ? check_emptiness(found) : found->error;
-  if (error != 0 && error != ENOENT)
-    return cli_rpc_failed_in_store(found->store, change->path, error);
-  if (error == 0 && (action->has_timestamp || action->has_condition) &&
-      lgetxattr(found->absolute, "user.quorumfs.timestamp", stored, sizeof stored - 1) < 0)
-    return cli_fail_errno(change->path, errno, "its timestamp cannot be read");
-  const guint64 timestamp = strtoull(stored, NULL, 10);
-  if (action->has_condition && action->if_timestamp != timestamp)
-    return print_outcome(change, QFS_STEP_CONFLICTS, timestamp);
-  if (action->has_timestamp && action->timestamp < timestamp)
-    return print_outcome(change, QFS_STEP_SUPERSEDED, timestamp);
-  g_autoptr(json_t) result = cli_json_result();
-  qfs_json_set_text(result, "outcome", "applied");
-  qfs_json_set_flag(result, "exists", error == 0);
-  g_autofree char *word = qfs_shell_word(change->path);
-  return cli_confirm(result, "would delete %s%s\n", word,
-                     error == 0 ? "" : ", which does not exist");
+  return print_outcome(change, step.outcome, step.timestamp);
 }
 
 /* Parses the value of --OPTION, which may be NULL. Returns FALSE after printing an error. */
@@ -160,7 +165,7 @@ static int change_key(Change *change, const char *timestamp, const char *if_time
   /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
    * itself, as rm(1) does. */
   g_autoptr(CliPath) found = cli_find_key(path, CLI_PATH_CHANGES | (deletes ? 0 : CLI_PATH_FOLLOW));
-  if (found == NULL || cli_refuse_reserved(path, found->key))
+  if (found == NULL)
     return CLI_FAILED;
   if (g_str_has_suffix(path, "/")) {
     cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_INVALID_KEY, "%s: a key cannot end in '/'", path);
@@ -169,25 +174,16 @@ static int change_key(Change *change, const char *timestamp, const char *if_time
   g_autofree char *name = g_path_get_basename(path);
   if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
     return cli_fail_errno(path, EISDIR, NULL);
-  if (cli_key_is_too_long(found->key))
-    return cli_fail_errno(path, ENAMETOOLONG, NULL);
-  if (!deletes && found->error == 0 && S_ISDIR(found->st.stx_mode))
-    return cli_fail_errno(path, EISDIR, NULL);
-  /* The daemon can replace or delete a file whose record is unreadable. A name that could not be
-   * looked up may also be a link, but the daemon follows none. */
-  if (found->error == ENOTDIR || found->error == EACCES)
-    return cli_fail_errno(path, found->error, NULL);
-  if (!deletes && found->error == 0 && cli_refuse_own_lock(path, &found->st))
-    return CLI_FAILED;
-  /* The daemon would otherwise have to keep the old file for this process. */
-  if (found->file >= 0 && !cli_run.dry_run)
-    close(g_steal_fd(&found->file));
+  g_autoptr(GError) refusal = NULL;
+  if (!cli_key_check(found->store, found, path, deletes ? CLI_USE_DELETE_ANY : CLI_USE_PUT,
+                     &refusal))
+    return cli_report(refusal);
+  cli_path_let_go(found);
   const gboolean creates = !deletes && !qfs_action_needs_key(action);
   const int error = creates ? cli_path_make_parents(found) : 0;
   if (error != 0)
-    return cli_rpc_failed_in_store(found->store, path, error);
-  const int status = send_step(change, found);
-  return status == CLI_OK && cli_run.dry_run ? predict_deletion(change, found) : status;
+    return cli_fail_errno(path, error, cli_explain(found->store, CLI_WHILE_PREPARING, error));
+  return send_step(change, found);
 }
 
 int cli_put(int argc, char **argv) {

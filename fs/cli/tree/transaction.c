@@ -9,19 +9,19 @@
  */
 #include "fs/cli/tree/transaction.h"
 
+#include "cluster/batch_load.h"
 #include "cluster/request.h"
 #include "fs/cli/client/change.h"
+#include "fs/cli/client/explain.h"
+#include "fs/cli/client/key.h"
 #include "fs/cli/client/own_locks.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/link_condition.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/tree/tree.h"
-#include "storage/record/hash.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
-#include <unistd.h>
 
 #define ATTEMPTS_MAX 10
 /* In place of an exit status: the keys must be resolved again. */
@@ -41,7 +41,7 @@ typedef struct {
   const CliPath *top;
   const char *path;
   gboolean is_quick; /* The keys are not resolved. */
-  CliBatchFlags flags;
+  CliChangeFlags flags;
   Key keys[QFS_BATCH_KEYS_MAX];
   CliStep steps[QFS_BATCH_KEYS_MAX];
   guint n_keys, n_steps;
@@ -61,95 +61,93 @@ static gboolean is_doomed(const Key *key) {
   return key->first_name != NULL && qfs_action_needs_key(&key->entry->action);
 }
 
+static gboolean has_doomed_key(const Attempt *attempt) {
+  for (guint i = 0; i < attempt->n_keys; i++)
+    if (is_doomed(&attempt->keys[i]))
+      return TRUE;
+  return FALSE;
+}
+
 /* Returns TRUE if the steps are only tested, for a dry run or to find the other checks that fail. */
 static gboolean is_rehearsal(const Attempt *attempt) {
-  gboolean has_failed = FALSE;
-  for (guint i = 0; i < attempt->n_keys; i++)
-    has_failed |= is_doomed(&attempt->keys[i]);
-  return has_failed || cli_run.dry_run;
+  return cli_run.dry_run || has_doomed_key(attempt);
 }
 
 /* ---- Limits ---- */
 
-static gboolean exceeds(const char *limit) {
-  cli_refuse(
-      CLI_CODE_TOO_LARGE, CLI_REASON_TRANSACTION_LIMIT,
-      "txn: a transaction takes at most %s; 'quorumfs import' takes more, but not atomically",
-      limit);
-  return FALSE;
+/* Prints an error and returns FALSE unless `excess`, which `key` has caused, is QFS_BATCH_FITS. */
+static gboolean admit_load(QfsBatchExcess excess, const char *key) {
+  static const char *const limits[] = {
+      [QFS_BATCH_TOO_MANY_KEYS] = G_STRINGIFY(QFS_BATCH_KEYS_MAX) " keys",
+      [QFS_BATCH_TOO_MANY_BYTES] = "512 KiB of values",
+      [QFS_BATCH_TOO_MANY_DIRECTORIES] =
+          G_STRINGIFY(QFS_BATCH_DIRECTORIES_MAX) " directories with absent keys"};
+  if (excess == QFS_BATCH_VALUE_TOO_LARGE)
+    cli_refuse(CLI_CODE_TOO_LARGE, CLI_REASON_TRANSACTION_LIMIT,
+               "txn: the value of '%s' exceeds the limit of 64 KiB; put it under a new name, and "
+               "switch a small key to that name",
+               key);
+  else if (excess != QFS_BATCH_FITS)
+    cli_refuse(
+        CLI_CODE_TOO_LARGE, CLI_REASON_TRANSACTION_LIMIT,
+        "txn: a transaction takes at most %s; 'quorumfs import' takes more, but not atomically",
+        limits[excess]);
+  return excess == QFS_BATCH_FITS;
 }
 
 gboolean cli_txn_check_limits(const GPtrArray *entries) {
-  gsize keys = 0, bytes = 0;
+  QfsBatchLoad load = {0};
   for (guint i = 0; i < entries->len; i++) {
     const CliEntry *entry = entries->pdata[i];
-    const gsize len = entry->value.size;
-    if (len > QFS_INLINE_MAX) {
-      cli_refuse(CLI_CODE_TOO_LARGE, CLI_REASON_TRANSACTION_LIMIT,
-                 "txn: the value of '%s' exceeds the limit of 64 KiB; put it under a new name, and "
-                 "switch a small key to that name",
-                 entry->key);
+    if (entry->type != CLI_ENTRY_DIRECTORY &&
+        !admit_load(qfs_batch_load_add(&load, entry->value.size), entry->key))
       return FALSE;
-    }
-    keys += entry->type != CLI_ENTRY_DIRECTORY;
-    bytes += len;
   }
-  if (keys > QFS_BATCH_KEYS_MAX)
-    return exceeds(G_STRINGIFY(QFS_BATCH_KEYS_MAX) " keys");
-  return bytes <= QFS_BATCH_BYTES_MAX || exceeds("512 KiB of values");
+  return TRUE;
 }
 
 static gboolean check_directories(const Attempt *attempt) {
-  g_autoptr(GHashTable) directories =
-      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  for (guint i = 0; i < attempt->n_keys; i++)
-    if (attempt->keys[i].found != NULL && attempt->keys[i].found->error == ENOENT)
-      g_hash_table_add(directories, g_path_get_dirname(attempt->keys[i].name));
-  return g_hash_table_size(directories) <= QFS_BATCH_DIRECTORIES_MAX ||
-         exceeds(G_STRINGIFY(QFS_BATCH_DIRECTORIES_MAX) " directories with absent keys");
+  QfsBatchLoad load = {0};
+  for (const Key *key = attempt->keys; key < attempt->keys + attempt->n_keys; key++) {
+    const gboolean is_absent = key->found != NULL && key->found->error == ENOENT;
+    if (is_absent && !admit_load(qfs_batch_load_note_absent(&load, key->name), key->entry->key))
+      return FALSE;
+  }
+  return TRUE;
 }
 
 /* ---- Resolving the keys ---- */
+
+static CliKeyUse use_of(const Key *key) {
+  static const CliKeyUse uses[] = {[QFS_KEY_REQUIRE] = CLI_USE_READ,
+                                   [QFS_KEY_PUT] = CLI_USE_PUT,
+                                   [QFS_KEY_DELETE] = CLI_USE_DELETE};
+  return uses[key->entry->action.kind];
+}
 
 /* Binds the key only to the top directory. Returns AGAIN for anything unusual. */
 static int resolve_quickly(const Attempt *attempt, Key *key) {
   const CliPath *top = attempt->top;
   if (top->error != 0 || cli_may_inherit_file(key->entry->key))
     return AGAIN;
-  key->name = g_strconcat(top->key, *top->key != '\0' ? "/" : "", key->entry->key, NULL);
+  const gboolean is_at_root = *top->key == '\0';
+  key->name = g_strconcat(top->key, is_at_root ? "" : "/", key->entry->key, NULL);
   key->anchor = cli_anchor_above(top->key, top->st.stx_ino);
-  key->anchor.depth += *top->key != '\0';
-  const gboolean is_unusual = g_str_has_prefix(key->name, ".quorumfs") ||
-                              cli_key_is_too_long(key->name) ||
-                              cli_store_cover(attempt->top->store, key->name) != NULL;
-  return is_unusual ? AGAIN : CLI_OK;
+  key->anchor.depth += !is_at_root;
+  /* A condition counts as a change here, because only a lookup shows whether a mount hides its key. */
+  return cli_key_check_name(top->store, key->name, key->name, CLI_USE_PUT, NULL) ? CLI_OK : AGAIN;
 }
 
 static int resolve(const Attempt *attempt, Key *key) {
   const CliStore *store = attempt->top->store;
   const gboolean follows = key->entry->action.kind != QFS_KEY_DELETE;
   g_autofree char *path = g_build_filename(attempt->path, key->entry->key, NULL);
+  g_autoptr(GError) error = NULL;
   CliPath *found = key->found =
-      cli_find_in(store, path, CLI_PATH_CHANGES | (follows ? CLI_PATH_FOLLOW : 0));
-  if (found == NULL)
-    return CLI_FAILED;
-  if (found->error == 0 && S_ISDIR(found->st.stx_mode))
-    return cli_fail_errno(path, EISDIR, NULL);
-  /* The daemon can replace or delete a file whose record is unreadable. */
-  if (found->error != 0 && found->error != ENOENT &&
-      (found->error != EIO || strchr(found->rest, '/') != NULL))
-    return cli_rpc_failed_in_store(store, path, found->error);
-  if (cli_refuse_reserved(path, found->key) ||
-      (key->entry->action.kind != QFS_KEY_REQUIRE && cli_refuse_covered(store, found->key)))
-    return CLI_FAILED;
-  if (cli_key_is_too_long(found->key))
-    return cli_fail_errno(path, ENAMETOOLONG, NULL);
-  if (key->entry->action.kind == QFS_KEY_PUT && found->error == 0 &&
-      cli_refuse_own_lock(path, &found->st))
-    return CLI_FAILED;
-  /* The daemon would otherwise have to keep the old file for this process. */
-  if (found->file >= 0)
-    close(g_steal_fd(&found->file));
+      cli_path_find_in(store, path, CLI_PATH_CHANGES | (follows ? CLI_PATH_FOLLOW : 0), &error);
+  if (found == NULL || !cli_key_check(store, found, path, use_of(key), &error))
+    return cli_report(error);
+  cli_path_let_go(found);
   key->name = g_strdup(found->key);
   key->anchor = cli_path_anchor(found);
   key->first_name = strchr(found->rest, '/') != NULL ? cli_path_first_name(found) : NULL;
@@ -165,7 +163,8 @@ static int make_parents(Attempt *attempt) {
       continue;
     const int error = cli_path_make_parents(key->found);
     if (error != 0)
-      return cli_rpc_failed_in_store(attempt->top->store, key->found->absolute, error);
+      return cli_fail_errno(key->found->absolute, error,
+                            cli_explain(attempt->top->store, CLI_WHILE_PREPARING, error));
     status = AGAIN;
   }
   return status;
@@ -184,8 +183,8 @@ static int add_step(Attempt *attempt, Key *key) {
     attempt->steps[attempt->n_steps++] = (CliStep){.key = name, .anchor = key->anchor};
   key->step = step;
   QfsKeyAction action = key->entry->action;
-  if (key->first_name !=
-      NULL) { /* A change is never carried out here, but it tests the permission. */
+  if (key->first_name != NULL) {
+    /* A change is never carried out here, but it tests the permission. */
     const gboolean tests =
         step->action.kind == QFS_KEY_REQUIRE && (action.kind == QFS_KEY_PUT || !is_doomed(key));
     action = (QfsKeyAction){.kind = tests ? action.kind : QFS_KEY_REQUIRE,
@@ -202,6 +201,7 @@ static int add_step(Attempt *attempt, Key *key) {
   const QfsKeyAction condition = action.has_condition ? action : step->action;
   if (changes) {
     step->action = action;
+    step->read = cli_value_read;
     step->value = &key->entry->value;
   }
   step->action.has_condition = condition.has_condition;
@@ -229,6 +229,20 @@ static int print_applied(const Attempt *attempt) {
   return status == CLI_OK || cli_run.dry_run ? status : CLI_UNKNOWN;
 }
 
+static void print_conflict(const Key *key, guint64 stored, gboolean fails_check) {
+  g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, stored);
+  const char *name = key->entry->key;
+  if (!fails_check)
+    cli_fail_conflict(
+        name, timestamp,
+        "txn: %s: the given timestamp does not exceed that of the key or its deletion", name);
+  else if (stored == 0)
+    cli_fail_conflict(name, timestamp, "txn: %s: the check fails: the key does not exist", name);
+  else
+    cli_fail_conflict(name, timestamp, "txn: %s: the check fails: the current timestamp is %s",
+                      name, timestamp);
+}
+
 /* Returns AGAIN if only a missing name has appeared. With --quiet, a conflict shows only in the exit
  * status, as for `put`. */
 static int report_conflicts(const Attempt *attempt) {
@@ -236,22 +250,16 @@ static int report_conflicts(const Attempt *attempt) {
   for (guint i = 0; i < attempt->n_keys; i++) {
     const Key *key = &attempt->keys[i];
     const QfsKeyAction *action = &key->entry->action;
-    const guint64 stored = key->first_name == NULL ? key->step->timestamp : 0;
-    const gboolean has_met = key->first_name == NULL && key->step->outcome != QFS_STEP_APPLIED,
-                   fails = (has_met || is_doomed(key)) && action->has_condition &&
-                           action->if_timestamp != stored,
-                   loses = has_met && !fails && action->has_timestamp;
-    if (!fails && !loses)
+    const gboolean has_own_step = key->first_name == NULL;
+    const guint64 stored = has_own_step ? key->step->timestamp : 0;
+    const gboolean is_refused = has_own_step && key->step->outcome != QFS_STEP_APPLIED;
+    const gboolean fails_check =
+        (is_refused || is_doomed(key)) && action->has_condition && action->if_timestamp != stored;
+    if (!fails_check && !(is_refused && action->has_timestamp))
       continue;
     status = CLI_CONFLICT;
-    g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, stored);
     if (!cli_run.quiet)
-      cli_fail_conflict(key->entry->key, timestamp, "txn: %s: %s%s", key->entry->key,
-                        loses
-                            ? "the given timestamp does not exceed that of the key or its deletion"
-                        : stored == 0 ? "the check fails: the key does not exist"
-                                      : "the check fails: the current timestamp is ",
-                        loses || stored == 0 ? "" : timestamp);
+      print_conflict(key, stored, fails_check);
   }
   return status;
 }
@@ -267,31 +275,30 @@ static gboolean refuse_link_conditions(const Attempt *attempt) {
   return FALSE;
 }
 
+/* Returns TRUE if the daemon's errno value may be due to how the keys were resolved. */
+static gboolean calls_for_retry(const Attempt *attempt, int error) {
+  if (error == EISDIR || error == ENOENT || error == ESTALE)
+    return TRUE;
+  return attempt->is_quick && (error == EINVAL || error == EFBIG || error == ENOTDIR);
+}
+
 static int send_steps(Attempt *attempt) {
-  const CliStore *store = attempt->top->store;
-  gboolean has_failed = FALSE;
-  for (guint i = 0; i < attempt->n_keys; i++)
-    has_failed |= is_doomed(&attempt->keys[i]);
-  CliRefusal refusal;
-  const int status =
-      cli_batch_send(store, attempt->path, attempt->steps, attempt->n_steps,
-                     is_rehearsal(attempt) ? CLI_BATCH_DRY_RUN : attempt->flags, &refusal);
-  if (status == CLI_CONFLICT && refuse_link_conditions(attempt))
+  const CliChangeFlags flags = is_rehearsal(attempt) ? CLI_CHANGE_DRY_RUN : attempt->flags;
+  g_autoptr(GError) error = NULL;
+  if (!cli_change_send(attempt->top->store, attempt->path, attempt->steps, attempt->n_steps, flags,
+                       &error))
+    return calls_for_retry(attempt, error->code) ? AGAIN : cli_report(error);
+  const gboolean is_applied = cli_change_is_applied(attempt->steps, attempt->n_steps);
+  if (!is_applied && refuse_link_conditions(attempt))
     return CLI_FAILED;
-  if (status == CLI_CONFLICT || (status == CLI_OK && has_failed))
-    return report_conflicts(attempt);
-  if (refusal.error == EISDIR || refusal.error == ENOENT || refusal.error == ESTALE ||
-      (attempt->is_quick &&
-       (refusal.error == EINVAL || refusal.error == EFBIG || refusal.error == ENOTDIR)))
-    return AGAIN;
-  if (refusal.error != 0)
-    return cli_batch_report(store, attempt->path, &refusal);
-  return status == CLI_OK ? print_applied(attempt) : status;
+  return is_applied && !has_doomed_key(attempt) ? print_applied(attempt)
+                                                : report_conflicts(attempt);
 }
 
 static int try_once(const CliPath *top, const char *path, const GPtrArray *entries,
-                    gboolean is_quick, CliBatchFlags flags) {
+                    gboolean is_quick, CliChangeFlags flags) {
   g_auto(Attempt) attempt = {.top = top, .path = path, .is_quick = is_quick, .flags = flags};
+  g_assert(entries->len <= QFS_BATCH_KEYS_MAX);
   int status = CLI_OK;
   while (status == CLI_OK && attempt.n_keys < entries->len) {
     Key *key = &attempt.keys[attempt.n_keys];
@@ -302,9 +309,12 @@ static int try_once(const CliPath *top, const char *path, const GPtrArray *entri
     if (attempt.keys[i].entry->action.kind == QFS_KEY_DELETE && !is_rehearsal(&attempt))
       g_clear_pointer(&attempt.keys[i].first_name, g_free);
   /* The keys that have a directory come first, so that their own checks prevail. */
-  for (guint i = 0; status == CLI_OK && i < 2 * attempt.n_keys; i++)
-    if ((attempt.keys[i % attempt.n_keys].first_name == NULL) == (i < attempt.n_keys))
-      status = add_step(&attempt, &attempt.keys[i % attempt.n_keys]);
+  for (guint i = 0; status == CLI_OK && i < attempt.n_keys; i++)
+    if (attempt.keys[i].first_name == NULL)
+      status = add_step(&attempt, &attempt.keys[i]);
+  for (guint i = 0; status == CLI_OK && i < attempt.n_keys; i++)
+    if (attempt.keys[i].first_name != NULL)
+      status = add_step(&attempt, &attempt.keys[i]);
   if (status == CLI_OK && !check_directories(&attempt))
     status = CLI_FAILED;
   if (status == CLI_OK && !is_rehearsal(&attempt))
@@ -313,7 +323,7 @@ static int try_once(const CliPath *top, const char *path, const GPtrArray *entri
 }
 
 int cli_txn_run_joined(const CliPath *top, const char *path, const GPtrArray *entries) {
-  return try_once(top, path, entries, TRUE, CLI_BATCH_DIVISIBLE);
+  return try_once(top, path, entries, TRUE, CLI_CHANGE_DIVISIBLE);
 }
 
 int cli_txn_run(const CliPath *top, const char *path, const GPtrArray *entries) {

@@ -1,6 +1,7 @@
 /* transaction.h - runs entries as one transaction. */
 #pragma once
 
+#include "fs/cli/client/path.h"
 #include "fs/cli/input/entry.h"
 
 /* Checks the limits that do not depend on the store. Prints an error and returns FALSE if the entries

@@ -18,4 +18,6 @@ fi
 is_over_etcd || parts+=(snapshots overflow)
 relay_points python3 "$top/tests/mount/commands/get_many.py" "$work/quorumfs" "$mnt" "${parts[@]}"
 unmount_store
+fails_with 2 '{"code":"usage",' "-j among other short options applies to an error in the arguments" \
+  "$QUORUMFS" get -rj --bogus "$mnt"
 finish

@@ -29,6 +29,35 @@ fails_with 1 "Not a directory" "txn puts no file above a deletion whose timestam
   q txn --timestamps keep . <<<'{"key":"above","timestamp":"1","value":""}
 {"key":"above/key","timestamp":"9","delete":true}'
 
+# A dry run must say what the real deletion then does.
+q delete -q -t 30 gone && q delete -q -t 30 no/such/key && q put -q -t 30 kept v && q put -q -t 30 linked v
+ln linked second && ln -s kept link && mkdir empty full && touch full/key
+outcome() {
+  q delete --json "$@" 2>&1 | jq -c '[.outcome, .code, (select(.outcome != "applied") | .timestamp)]'
+  echo "${PIPESTATUS[0]}"
+}
+names() { find . -mindepth 1 -printf '%p %y %n\n' | sort; }
+while read -ra arguments; do
+  before=$(names)
+  predicted=$(outcome --dry-run "${arguments[@]}")
+  is "$(outcome --dry-run "${arguments[@]}") $(names)" "$predicted $before" "a dry run of ${arguments[*]} changes nothing"
+  is "$predicted" "$(outcome "${arguments[@]}")" "and it agrees with the deletion"
+done <<END
+-t 25 gone
+-t 25 no/such/key
+-t 25 no/other/key
+-t 25 kept
+-i 7 kept
+-i 7 never/there
+-i 30 kept
+linked
+link
+full
+empty
+END
+q delete -q --dry-run -t 90 dry/run/key
+is "$(q put -t 80 dry/run/key v)" applied "a dry run leaves no tombstone in a missing directory"
+
 if needs_root "a user outside the file's group clears its set-group-ID bit"; then
   chmod 755 "$work" && cp "$QUORUMFS" "$work/quorumfs" && install -m 2666 -g 1002 /dev/null outside &&
     install -m 2666 -g 1003 /dev/null member || exit 1

@@ -46,6 +46,21 @@ for dir in x here/y; do
     "$QUORUMFS" session "$mnt/app/$dir" | jq -j '.status, .entries[0].key')" 0k0n0n "requests can be sent ahead to $dir"
 done
 
+renewal=$(ask '{"txn":[{"key":"t","value":"v","ttl":"1h"}]}' >/dev/null && ask '{"get":"t"}' '.entries[0].ttl = "9h"')
+is "$(ask "$(jq -c '{txn: .entries}' <<<"$renewal")" .status)" 0 "an entry that was read can get a new time to live"
+is "$(ask '{"get":"t"}' '.entries[0].expires | sub("[.].*"; "Z") | fromdate > now + 7200')" true "that replaces its deadline"
+# The input is empty for a while, and the reply exceeds a pipe.
+head -c 1M /dev/zero | tr '\0' x >"$mnt/app/wide"
+is "$(python3 -c 'import os, subprocess, sys
+session = subprocess.Popen([sys.argv[1], "session", sys.argv[2]], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                           preexec_fn=lambda: [os.set_blocking(fd, False) for fd in (0, 1)])
+for _ in range(3):
+    session.stdin.write(b"{\"get\":\"wide\"}\n")
+    session.stdin.flush()
+    print(len(session.stdout.readline()) >> 20, end=" ")
+session.stdin.close()
+print(session.wait())' "$QUORUMFS" "$mnt/app")" "1 1 1 0" "its descriptors may be non-blocking"
+
 while IFS='|' read -r expected line; do
   is "$(ask "$line" "$codes") $(ask '{"get":["a"]}' '.entries[0].value')" "[$expected,null] \"new\\n\"" \
     "the session refuses '${line:0:70}', and goes on"

@@ -57,7 +57,7 @@ class Store:
 
     def save(self, state):
         """Keeps the store as a crash leaves it, and as an unmount does."""
-        while '"sync_running" : false' not in (self.mnt / ".quorumfs/status.json").read_text():
+        while '"sync_running": false' not in (self.mnt / ".quorumfs/status.json").read_text():
             time.sleep(0.05)
         self.kill()
         shutil.copytree(self.live, self.top / f"{state}-killed")

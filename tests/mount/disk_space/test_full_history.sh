@@ -42,7 +42,7 @@ is_empty "$(cat "$work/errors")" "deletes spread over several snapshot intervals
 is "$(sort -u "$work/snapshots")" 0 "no automatic snapshot is taken on a full disk"
 # Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
 passes "history is collected on a full disk" \
-  within 60 grep -q '"history_gc_running" : false' "$mnt/.quorumfs/status.json"
+  within 60 grep -q '"history_gc_running": false' "$mnt/.quorumfs/status.json"
 passes "gc succeeds on a full disk" "$QUORUMFS" gc "$mnt"
 has_no_rows() {
   [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" "SELECT count(*) FROM record WHERE $1")" -lt 10 ]

@@ -49,7 +49,7 @@ cat >"$work/remount" <<END
 #!/usr/bin/env bash
 "$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000ms "$mnt" >/dev/null ||
   exit 1
-sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"
+sed -n 's/^  "pid": \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"
 END
 chmod 755 "$work/remount"
 # Replay the seeds that have found bugs, with their file sizes.

@@ -9,7 +9,7 @@ ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 small_disk() { mkdir -p "$1" && mount -t tmpfs -o "size=$2" none "$1"; } # DIRECTORY SIZE
 says() { quorumfs status -v ~/kv 2>&1 | grep -qE "$1"; }                # PATTERN
 is_healthy() { quorumfs status ~/kv >/dev/null; }
-pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
+pid() { sed -n 's/^  "pid": \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
 
 # Prints the commands that status suggests, except for the last resort.
 named_commands() {

@@ -48,7 +48,7 @@ text() { yes "$1" | head -c "$2"; }
 overwrite() { dd of="$1" bs=1M seek="$2" oflag=seek_bytes iflag=fullblock conv=notrunc,fsync status=none; }
 has_size() { # NODES REPLICAS
   [ "$(status_number current_nodes) $(status_number replicas)" = "$1 $2" ] &&
-    grep -q '"rebalancing" : false' "$mnt/.quorumfs/status.json"
+    grep -q '"rebalancing": false' "$mnt/.quorumfs/status.json"
 }
 
 # Records the files of the mount, and unmounts it.

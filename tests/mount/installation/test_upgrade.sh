@@ -18,7 +18,7 @@ mount_store nodes=1 || exit 1
 is_empty "$("$new" status "$mnt" 2>&1 >/dev/null)" "status prints no upgrade notice if the daemon runs the same program"
 is_empty "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" \
   "an older program prints no upgrade notice about a newer daemon"
-own=$(sed -n 's/^  "build" : "\([0-9a-f]*\)",$/\1/p' "$mnt/.quorumfs/status.json")
+own=$(sed -n 's/^  "build": "\([0-9a-f]*\)",$/\1/p' "$mnt/.quorumfs/status.json")
 is "${#own}" 12 "status.json contains the build ID"
 echo precious >"$mnt/k"
 unmount_store

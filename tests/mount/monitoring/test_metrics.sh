@@ -17,7 +17,7 @@ loaded=$(LD_DEBUG=files "$QUORUMFS" get "$mnt/absent" 2>&1)
 is "$(grep -oE 'lib(glib|microhttpd|gnutls)' <<<"$loaded" | sort -u)" libglib "a command loads no HTTP or TLS library"
 url=$(sed -n 's/^metrics  *//p' "$mnt/.quorumfs/status")
 passes "with metrics=0, status reports the chosen port" grep -qxE 'http://127\.0\.0\.1:[1-9][0-9]*/metrics' <<<"$url"
-has "$(cat "$mnt/.quorumfs/status.json")" "\"metrics_url\" : \"$url\"" "status.json reports the metrics URL"
+has "$(cat "$mnt/.quorumfs/status.json")" "\"metrics_url\": \"$url\"" "status.json reports the metrics URL"
 port=${url##*:} port=${port%/*}
 hex=$(printf %04X "$port")
 is "$(awk '$4 == "0A" { print $2 }' /proc/net/tcp | grep ":$hex")" "0100007F:$hex" \

@@ -2,7 +2,7 @@
 # Goal: mounting, unmounting, crashing and restarting leave no stale mount, cause no hang and lose no value.
 . "$(dirname "$0")/../../lib/tap.sh"
 
-daemon_pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "${1:-$mnt}/.quorumfs/status.json"; }
+daemon_pid() { sed -n 's/^  "pid": \([0-9]*\),*$/\1/p' "${1:-$mnt}/.quorumfs/status.json"; }
 # Mounts in the background, as a user does.
 mount_background() {
   limited 60 "$QUORUMFS" mount "$@" >"$work/said" 2>"$work/said.err" || return
@@ -124,7 +124,7 @@ fi
 
 mount_background -o ephemeral,nodes=3 "$mnt"
 is "$?" 0 "an ephemeral store can be mounted"
-temporary=$(sed -n 's/^  "store" : "\(.*\)",*$/\1/p' "$mnt/.quorumfs/status.json")
+temporary=$(sed -n 's/^  "store": "\(.*\)",*$/\1/p' "$mnt/.quorumfs/status.json")
 echo x >"$mnt/k"
 passes "an ephemeral store has a temporary directory" test -d "$temporary"
 passes "umount of an ephemeral store succeeds" "$QUORUMFS" umount "$mnt"
@@ -178,7 +178,7 @@ passes "umount succeeds after a mount with the printed command" "$QUORUMFS" umou
 # If the daemon starts with descriptors 0 to 2 closed, the files of the store must not get those numbers.
 mount_without_files() { "$QUORUMFS" mount -q -o "store=$store" "$mnt" <&- >&- 2>&-; }
 passes "mount succeeds with descriptors 0 to 2 closed" mount_without_files
-pid=$(sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json")
+pid=$(sed -n 's/^  "pid": \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json")
 is "$(readlink "/proc/$pid/fd/0" "/proc/$pid/fd/1" "/proc/$pid/fd/2" | sort -u)" /dev/null \
   "the daemon opens /dev/null on closed descriptors 0 to 2"
 passes "umount succeeds after a mount with closed descriptors" "$QUORUMFS" umount "$mnt"

@@ -4,7 +4,7 @@
 QUORUMFS_BUILD_DIR=$(dirname "$QUORUMFS")
 export QUORUMFS_BUILD_DIR
 script=$top/mount.sh
-remember_daemon() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"; }
+remember_daemon() { sed -n 's/^  "pid": \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"; }
 
 has "$("$script" --help)" "Usage: mount.sh" "mount.sh --help prints the usage"
 fails_with 2 "no mount point was given" "mount.sh requires a mount point" "$script"

@@ -34,7 +34,7 @@ with ThreadPoolExecutor(4) as pool:
 END
 }
 
-nothing_moves() { grep -q '"gc_waits_for" : null' "$mnt/.quorumfs/status.json"; }
+nothing_moves() { grep -q '"gc_waits_for": null' "$mnt/.quorumfs/status.json"; }
 catch_up() { # STORED NAME: lets node 3 catch up, and sets $messages and $copied.
   local started=$1 before_messages before_copied took
   before_messages=$(messages) before_copied=$(metric catchup_copied_total)

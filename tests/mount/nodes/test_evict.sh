@@ -97,7 +97,7 @@ within 60 is_durable
 fails_with 1 "node 5" "gc waits for the node that is down" "$QUORUMFS" gc "$mnt"
 passes "the node that is down can be evicted" "$QUORUMFS" nodes "$mnt" 5 evict
 within 60 bash -c \
-  "[ \"\$(sed -n 's/^  \"gc_running\" : \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
+  "[ \"\$(sed -n 's/^  \"gc_running\": \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
 passes "gc succeeds after the eviction" "$QUORUMFS" gc "$mnt"
 left=0
 for node in 1 2 3 4; do

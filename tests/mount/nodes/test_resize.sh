@@ -61,8 +61,8 @@ elif command == "journal":
 END
 python=(python3 "$work/keys.py")
 
-moving() { grep -q '"rebalancing" : true' "$mnt/.quorumfs/status.json"; }
-at_rest() { ! moving && grep -q '"gc_waits_for" : null' "$mnt/.quorumfs/status.json"; }
+moving() { grep -q '"rebalancing": true' "$mnt/.quorumfs/status.json"; }
+at_rest() { ! moving && grep -q '"gc_waits_for": null' "$mnt/.quorumfs/status.json"; }
 in_force() { [ "$(status_number current_nodes) $(status_number replicas)" = "$1 $2" ] && ! moving; }
 is_remembered() { moving || in_force 7 5; }
 moves_data() { moving && [ "$(status_number rebalance_percent)" -gt 0 ]; }

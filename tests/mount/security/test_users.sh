@@ -181,7 +181,7 @@ for signal in KILL TERM; do
 done
 passes "SIGTERM unmounts although PATH leads into the mount" not is_mounted "$kv"
 passes "an ordinary user can mount a store" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
-user_pid() { "${as_user[@]}" sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$kv/.quorumfs/status.json"; }
+user_pid() { "${as_user[@]}" sed -n 's/^  "pid": \([0-9]*\),*$/\1/p' "$kv/.quorumfs/status.json"; }
 user_pid >>"$work/pids"
 passes "an ordinary user can write a file in the user's own mount" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
 is "$("${as_user[@]}" cat "$kv/k")" mine "an ordinary user can read the file back"

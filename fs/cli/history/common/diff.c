@@ -1,9 +1,9 @@
 /* diff.c - reads both versions of each changed name, and pairs them. See diff.h. */
 #include "fs/cli/history/common/diff.h"
 
+#include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/copy/channel.h"
 #include "fs/cli/history/common/compare.h"
 #include "storage/record/hash.h"
 #include "storage/record/opening.h"
@@ -28,7 +28,7 @@ typedef struct {
 
 typedef struct {
   const CliHistory *history;
-  CopyChannel *channel;
+  CliRpc *rpc;
   Side from, to;
   GArray *changes; /* NULL if only the touched names are wanted, and no error is to be printed. */
   int status;
@@ -93,7 +93,7 @@ static GBytes *identify_data(const QfsRecord *file, GBytes *chunks) {
 static int request_record(Diff *diff, QfsRpcMessage request, QfsRecord **out) {
   g_autoptr(GError) error = NULL;
   request.verb = QFS_VERB_LOOK;
-  g_autoptr(QfsRpcMessage) answer = copy_channel_call(diff->channel, request, &error);
+  g_autoptr(QfsRpcMessage) answer = cli_rpc_call(diff->rpc, &request, &error);
   *out = answer != NULL ? qfs_record_ref(answer->records->pdata[0]) : NULL;
   if (*out != NULL)
     qfs_set_bytes(&(*out)->tail, identify_data(*out, answer->data));
@@ -301,14 +301,14 @@ static void change_clear(gpointer change) {
   g_free(((QfsDiffChange *)change)->to);
 }
 
-static QfsRpcMessage *request_changes(CopyChannel *channel, QfsDiffState from, QfsDiffState to,
+static QfsRpcMessage *request_changes(CliRpc *rpc, QfsDiffState from, QfsDiffState to,
                                       gboolean is_quick, GError **error) {
   const gboolean is_forwards = to.id == 0 || (from.id != 0 && from.id <= to.id);
   const QfsRpcMessage request = {.verb = QFS_VERB_CHANGES,
                                  .changes.from = is_forwards ? from.id : to.id,
                                  .changes.until = is_forwards ? to.id : from.id,
                                  .changes.is_quick = is_quick};
-  return channel != NULL ? copy_channel_call(channel, request, error) : NULL;
+  return rpc != NULL ? cli_rpc_call(rpc, &request, error) : NULL;
 }
 
 struct QfsTouched {
@@ -364,12 +364,12 @@ static guint count_keys(GBytes *keys) {
 QfsTouched *qfs_diff_touched(const CliHistory *history, QfsDiffState from, QfsDiffState to,
                              guint few) {
   g_autoptr(GError) failure = NULL;
-  g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &failure);
-  g_autoptr(QfsRpcMessage) found = request_changes(channel, from, to, few != 0, &failure);
+  g_autoptr(CliRpc) rpc = cli_rpc_open(history->store, CLI_RPC_RECORDS, &failure);
+  g_autoptr(QfsRpcMessage) found = request_changes(rpc, from, to, few != 0, &failure);
   if (found == NULL || found->changes.is_incomplete || found->changes.truncations != 0 ||
       (few != 0 && count_keys(found->data) > few))
     return NULL;
-  Diff diff = {history, channel, side_new(from), side_new(to), NULL, CLI_OK};
+  Diff diff = {history, rpc, side_new(from), side_new(to), NULL, CLI_OK};
   gsize size;
   const char *all = g_bytes_get_data(found->data, &size);
   int error = read_names(&diff, found->data);
@@ -418,14 +418,11 @@ GList *qfs_touched_names(const QfsTouched *touched, const char *from, const char
 
 GArray *qfs_diff(const CliHistory *history, QfsDiffState from, QfsDiffState to, int *out_status) {
   g_autoptr(GError) failure = NULL;
-  g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &failure);
-  g_autoptr(QfsRpcMessage) found = request_changes(channel, from, to, FALSE, &failure);
-  Diff diff = {history,
-               channel,
-               side_new(from),
-               side_new(to),
-               g_array_new(FALSE, FALSE, sizeof(QfsDiffChange)),
-               CLI_OK};
+  g_autoptr(CliRpc) rpc = cli_rpc_open(history->store, CLI_RPC_RECORDS, &failure);
+  g_autoptr(QfsRpcMessage) found = request_changes(rpc, from, to, FALSE, &failure);
+  Diff diff = {
+      history, rpc, side_new(from), side_new(to), g_array_new(FALSE, FALSE, sizeof(QfsDiffChange)),
+      CLI_OK};
   g_array_set_clear_func(diff.changes, change_clear);
   const int error = found != NULL ? read_names(&diff, found->data) : failure->code;
   g_assert(found != NULL || error != 0);

@@ -1,8 +1,10 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/common/history.h"
 #include "fs/cli/client/control_files.h"
+#include "fs/cli/client/explain.h"
 #include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
+#include "fs/cli/common/find.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/record.h"
@@ -19,21 +21,12 @@ void cli_history_clear(CliHistory *history) {
   json_decref(history->status);
 }
 
-static const char *explain(int error) {
-  switch (error) {
-  case ESTALE:
-    return "the snapshot or trash entry was deleted while it was being read";
-  case EXDEV:
-    return "another filesystem is mounted there; unmount it first";
-  case EPROTO:
-    return CLI_OTHER_PROTOCOL;
-  case QFS_ETOODEEP:
+static const char *explain(const CliHistory *history, int error) {
+  if (error == QFS_ETOODEEP)
     return "the tree has more than " G_STRINGIFY(
         CLI_DEPTH_MAX) " levels, or a path longer than "
                        "256 KiB; move that part away, or name another directory";
-  default:
-    return g_strerror(error);
-  }
+  return cli_strerror(history->store, CLI_WHILE_UNDOING, error);
 }
 
 static CliReason reason_for(int error) {
@@ -71,7 +64,7 @@ int cli_history_fail(const CliHistory *history, const char *what, int error) {
              history->command, what);
   else
     cli_refuse(cli_code(error), reason_for(error), "%s: %s: %s", history->command, what,
-               explain(error));
+               explain(history, error));
   return CLI_FAILED;
 }
 

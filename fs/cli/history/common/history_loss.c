@@ -1,21 +1,13 @@
 /* history_loss.c - see history_loss.h. */
 #include "fs/cli/history/common/history_loss.h"
 
+#include "fs/cli/client/configure.h"
 #include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/history/common/history.h"
 
 #include <string.h>
-
-int cli_configure(const CliStore *store, const QfsSettings *changes, gboolean is_dry_run,
-                  QfsRpcMessage **out_reply) {
-  char *list = qfs_settings_to_list(changes);
-  g_autoptr(GBytes) data = g_bytes_new_take(list, strlen(list));
-  const QfsRpcMessage request = {
-      .verb = QFS_VERB_CONFIGURE, .data = data, .configure.is_dry_run = is_dry_run};
-  return cli_rpc_ask(store, TRUE, &request, out_reply);
-}
 
 void cli_announce_history_loss(const char *command, const CliStore *store,
                                const QfsSettings *changes) {
@@ -24,8 +16,8 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
         changes->is_set[QFS_SETTING_SIZE] || changes->is_set[QFS_SETTING_ETCD_QUOTA]))
     return;
   json_decref(cli_read_measured_status(store));
-  g_autoptr(QfsRpcMessage) reply = NULL;
-  if (cli_configure(store, changes, TRUE, &reply) == 0 && g_bytes_get_size(reply->data) > 0)
+  g_autoptr(QfsRpcMessage) reply = cli_configure(store, changes, TRUE, NULL);
+  if (reply != NULL && g_bytes_get_size(reply->data) > 0)
     cli_note("%s: %s%.*s", command, cli_run.dry_run ? "this change would mean " : "",
              (int)g_bytes_get_size(reply->data), (const char *)g_bytes_get_data(reply->data, NULL));
 }

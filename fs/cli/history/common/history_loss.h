@@ -11,6 +11,3 @@
  * for up to ten seconds while the daemon measures the history. */
 void cli_announce_history_loss(const char *command, const CliStore *store,
                                const QfsSettings *changes);
-/* Sends a CONFIGURE, and returns as cli_rpc_call does. */
-int cli_configure(const CliStore *store, const QfsSettings *changes, gboolean is_dry_run,
-                  QfsRpcMessage **out_reply);

@@ -2,8 +2,8 @@
 #include "fs/cli/history/common/state.h"
 #include "cluster/request.h"
 #include "fs/cli/client/control_files.h"
+#include "fs/cli/client/rpc.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/copy/channel.h"
 #include "fs/util/shell.h"
 
 CliState cli_state_of_snapshot(json_t *snapshot) {
@@ -70,37 +70,37 @@ CliFile cli_state_find(const CliHistory *history, const CliState *state) {
                        state->kind == CLI_STATE_TRASH ? cli_name_of(history->key) : history->key);
 }
 
-static QfsRecord *fetch_record(CopyChannel *channel, guint64 snapshot, char *key) {
+static QfsRecord *fetch_record(CliRpc *rpc, guint64 snapshot, char *key) {
   const QfsRpcMessage request = {.verb = QFS_VERB_LOOK, .key = key, .find.snapshot = snapshot};
   g_autoptr(GError) error = NULL;
-  g_autoptr(QfsRpcMessage) answer = copy_channel_call(channel, request, &error);
+  g_autoptr(QfsRpcMessage) answer = cli_rpc_call(rpc, &request, &error);
   g_free(key);
   return answer != NULL ? qfs_record_ref(answer->records->pdata[0]) : NULL;
 }
 
-static QfsRecord *look_up_path(CopyChannel *channel, guint64 snapshot, const char *path) {
+static QfsRecord *look_up_path(CliRpc *rpc, guint64 snapshot, const char *path) {
   g_auto(GStrv) names = g_strsplit(path, "/", -1);
   guint64 dir = QFS_ROOT_NUMBER;
   guint i = 0;
   for (; names[i] != NULL && names[i + 1] != NULL; i++) {
-    g_autoptr(QfsRecord) above = fetch_record(channel, snapshot, qfs_key_in(dir, names[i]));
+    g_autoptr(QfsRecord) above = fetch_record(rpc, snapshot, qfs_key_in(dir, names[i]));
     if (above == NULL || above->kind != QFS_KIND_DIRECTORY)
       return NULL;
     dir = above->number;
   }
-  return fetch_record(channel, snapshot, qfs_key_in(dir, names[i] != NULL ? names[i] : ""));
+  return fetch_record(rpc, snapshot, qfs_key_in(dir, names[i] != NULL ? names[i] : ""));
 }
 
 QfsRecord *cli_state_record(const CliHistory *history, const CliState *state,
                             const CliFile *version) {
   g_autoptr(GError) error = NULL;
-  g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
-  if (channel == NULL || (state->kind == CLI_STATE_TRASH && state->dir == 0))
+  g_autoptr(CliRpc) rpc = cli_rpc_open(history->store, CLI_RPC_RECORDS, &error);
+  if (rpc == NULL || (state->kind == CLI_STATE_TRASH && state->dir == 0))
     return NULL;
   g_autoptr(QfsRecord) record =
       state->kind == CLI_STATE_TRASH
-          ? fetch_record(channel, state->id, qfs_key_in(state->dir, cli_name_of(history->key)))
-          : look_up_path(channel, state->id, history->key);
+          ? fetch_record(rpc, state->id, qfs_key_in(state->dir, cli_name_of(history->key)))
+          : look_up_path(rpc, state->id, history->key);
   const struct timespec ctime = version->st.st_ctim;
   /* A current file may have changed since it was found. A directory's times are stored late. */
   const gboolean has_changed =
