@@ -1,4 +1,4 @@
-/* admin.c - the verbs NODES, NODE and CONFIGURE, which share their code with the control files. */
+/* admin.c - the verbs NODES, NODE, CONFIGURE and JOB, which share their code with the control files. */
 #include "fs/control/control_private.h"
 #include "fs/control/status/setting_effects.h"
 
@@ -19,7 +19,13 @@ void control_nodes_run(ControlCall *call) {
   GString *table = g_string_new(NULL);
   if (!control_trusts(&call->caller))
     control_hide_names(status);
-  control_append_nodes(table, status, call->control->engine->config.store);
+  if (call->request->nodes.is_json) {
+    g_autoptr(json_t) nodes = control_nodes_json(status);
+    g_autofree char *json = qfs_json_text(nodes, FALSE);
+    g_string_append(table, json);
+  } else {
+    control_append_nodes(table, status, call->control->engine->config.store);
+  }
   qfs_engine_status_free(status);
   g_autoptr(GBytes) data = g_string_free_to_bytes(table);
   control_call_reply(call, &(QfsRpcMessage){.data = data});
@@ -56,4 +62,15 @@ void control_config_run(ControlCall *call) {
     preview(call, &changes);
   else
     control_config_save(&origin, &changes);
+}
+
+void control_job_run(ControlCall *call) {
+  const ControlOrigin origin = origin_of(call);
+  const QfsRpcMessage *asked = call->request;
+  if (asked->job.kind > QFS_JOB_QUICK_SCRUB)
+    control_call_end(call, EINVAL);
+  else if (asked->job.is_dry_run)
+    control_call_end(call, 0);
+  else
+    control_start_job(&origin, asked->job.kind, asked->job.age_ms);
 }

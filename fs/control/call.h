@@ -105,6 +105,10 @@ void control_scan_free(ControlScan *scan);
 void control_nodes_run(ControlCall *call);
 void control_node_run(ControlCall *call);
 void control_config_run(ControlCall *call);
+void control_job_run(ControlCall *call);
+
+/* info.c */
+void control_info_run(ControlCall *call);
 
 /* records.c */
 void control_records_find(ControlCall *call);

@@ -27,5 +27,7 @@ const ControlVerb control_verbs[QFS_VERBS] = {
   [QFS_VERB_NODES]    = {TRUE,  FALSE,  SMALL, CONTROL_FIRST_NOTHING,      control_nodes_run, NULL},
   [QFS_VERB_NODE]     = {FALSE, TRUE,   SMALL, CONTROL_FIRST_NOTHING,      control_node_run, NULL},
   [QFS_VERB_CONFIGURE] = {FALSE, TRUE,  SMALL, CONTROL_FIRST_NOTHING,      control_config_run, NULL},
+  [QFS_VERB_INFO]     = {TRUE,  FALSE,  SMALL, CONTROL_FIRST_NOTHING,      control_info_run, NULL},
+  [QFS_VERB_JOB]      = {FALSE, TRUE,   SMALL, CONTROL_FIRST_NOTHING,      control_job_run, NULL},
 };
 // clang-format on

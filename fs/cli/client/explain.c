@@ -15,6 +15,7 @@
   "the daemon runs a different version of quorumfs; unmount the store and mount it again"
 #define DAEMON_ENDED "the daemon has ended; the outcome is unknown"
 #define DAEMON_GONE "the store's daemon is no longer running"
+#define TOO_MANY_REQUESTS "too many requests are in progress; try again later"
 #define TOO_MUCH_MEMORY "your commands use too much of the daemon's memory; run fewer at once"
 
 static const struct {
@@ -22,7 +23,8 @@ static const struct {
   int error;
   const char *text;
 } explanations[] = {
-    {CLI_WHILE_OPENING, EBUSY, "too many requests are in progress; try again later"},
+    {CLI_WHILE_OPENING, EBUSY, TOO_MANY_REQUESTS},
+    {CLI_WHILE_DESCRIBING, EBUSY, TOO_MANY_REQUESTS},
 
     {CLI_WHILE_READING, ENODATA, "the file is being created and has no value yet"},
     {CLI_WHILE_READING, EBUSY, "the file kept changing while it was being read; try again"},

@@ -17,6 +17,7 @@ typedef enum {
   CLI_WHILE_COPYING,       /* It sent a verb that works on records. */
   CLI_WHILE_UNDOING,       /* It read snapshots or the trash, or restored files from them. */
   CLI_WHILE_ADMINISTERING,
+  CLI_WHILE_DESCRIBING, /* It asked for the description of the store. */
 } CliActivity;
 
 /* Returns a static explanation of the errno value `error` for `store`, or NULL if its standard text is

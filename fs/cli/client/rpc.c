@@ -27,6 +27,8 @@ static CliActivity activity_of(const CliRpc *rpc, const QfsRpcMessage *request, 
     return CLI_WHILE_COPYING;
   if ((rpc->flags & CLI_RPC_ADMINISTERS) != 0)
     return CLI_WHILE_ADMINISTERING;
+  if ((rpc->flags & CLI_RPC_DESCRIBES) != 0)
+    return CLI_WHILE_DESCRIBING;
   if (request == NULL)
     return CLI_WHILE_OPENING;
   if (request->verb == QFS_VERB_SCAN)

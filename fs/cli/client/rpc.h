@@ -20,6 +20,7 @@ typedef enum {
   /* It is for the verbs that work on records, so opening it fails for a user who may not send those. */
   CLI_RPC_RECORDS = 1 << 1,
   CLI_RPC_ADMINISTERS = 1 << 2, /* It is for the verbs that administer the store. */
+  CLI_RPC_DESCRIBES = 1 << 3, /* It is for INFO, whose errors are explained without another INFO. */
 } CliRpcFlags;
 
 /* Opens a handle, which `store` must outlive. */
