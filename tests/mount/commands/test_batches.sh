@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goal: lines that are sent ahead to `session` act like single ones, `import` checks a batch of any size before it
-# changes anything, and no batch asks etcd once for each key.
+# changes anything, a get of several keys shows one state, and no batch asks etcd once for each key.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -29,6 +29,20 @@ is "$(grep -c '^\[0' <<<"$single") $(wc -l <<<"$single")" "22 24" "two of the si
 is "$("$QUORUMFS" session "$mnt/ahead" <"$work/lines" | ranked)" "$single" \
   "lines that are sent ahead get the same replies and order of timestamps"
 is "$(tree "$mnt/ahead")" "$(tree "$mnt/single")" "they leave the same tree"
+
+# ---- A read view ----
+
+# The first value exceeds the 24 MiB that `get` holds back, so the full pipe stops it before it looks up the others.
+mkdir "$mnt/view"
+jq -nc 'range(44; 50) | tostring | {key: ., value: .}' | "$QUORUMFS" import "$mnt/view" >/dev/null
+truncate -s 32M "$mnt/view/large"
+viewed=("$mnt/view/"{large,{44..49}})
+expected=$("$QUORUMFS" get --json "${viewed[@]}" | cksum)
+is "$("$QUORUMFS" get --json "${viewed[@]}" | {
+  IFS= read -r -N 1 first
+  (cd "$mnt/view" && rm 49 && mv 48 47 && "$QUORUMFS" put 46 new && ln -f 44 45) >/dev/null || exit
+  printf %s "$first" && cat
+} | cksum)" "$expected" "a get of several keys does not show the changes that were made after its first byte"
 
 # ---- The checks of `import` ----
 
