@@ -1,5 +1,5 @@
 /* snapshot.c - the `quorumfs snapshot` command, which creates, lists and deletes snapshots. */
-#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/job.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
@@ -13,44 +13,53 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Returns the disk space of all replicas for the member `name` of `object`, which counts one. */
-static gint64 disk_bytes(json_t *status, json_t *object, const char *name) {
-  return cli_number(object, name) * cli_number(status, "replicas");
+/* Returns the disk space of all replicas of `bytes`. */
+static gint64 disk_bytes(const CliStoreInfo *info, guint64 bytes) {
+  return (gint64)(bytes * info->embedded.replicas);
 }
 
-static void add_row(CliTable *table, json_t *snapshot) {
-  const char *name = qfs_json_get_text(snapshot, "name", NULL),
-             *expires = qfs_json_get_text(snapshot, "expires", NULL);
-  g_autofree char *time = cli_local_time(qfs_json_get_text(snapshot, "time", NULL)),
-                  *size = cli_size_text(cli_number(snapshot, "disk_bytes")),
-                  *word = name != NULL ? qfs_shell_word(name) : NULL,
-                  *deadline = expires != NULL ? cli_local_time(expires) : NULL;
-  g_autoptr(GString) shown = g_string_new(word != NULL ? word : "(automatic)");
-  if (json_is_true(json_object_get(snapshot, "damaged")))
+static char *local_time(gint64 time_s) {
+  g_autofree char *text = qfs_snapshot_time_text(time_s);
+  return cli_local_time(text);
+}
+
+static void add_row(CliTable *table, const CliStoreInfo *info, const QfsSnapshotInfo *snapshot) {
+  g_autofree char *time = local_time(snapshot->time_s),
+                  *size = cli_size_text(disk_bytes(info, snapshot->bytes)),
+                  *word = qfs_shell_word(snapshot->name);
+  g_autoptr(GString) shown = g_string_new(snapshot->is_automatic ? "(automatic)" : word);
+  if (snapshot->is_damaged)
     g_string_append(shown, " (damaged)");
-  if (deadline != NULL)
+  if (snapshot->undo == QFS_UNDO_EXPIRING) {
+    g_autofree char *deadline = local_time(snapshot->time_s + QFS_UNDO_S);
     g_string_append_printf(shown, " (expires %s)", deadline);
+  }
   cli_table_add(table, time, size, shown->str);
 }
 
+static json_t *snapshot_json(const CliStoreInfo *info, const QfsSnapshotInfo *snapshot) {
+  json_t *object = qfs_snapshot_info_json(snapshot);
+  qfs_json_set_number(object, "disk_bytes", disk_bytes(info, snapshot->bytes));
+  /* In the result of `restore`, the member "undo" is a name. */
+  qfs_json_set_flag(object, "is_undo", snapshot->undo != QFS_UNDO_NONE);
+  json_object_del(object, "undo");
+  return object;
+}
+
 static int list(const CliHistory *history) {
-  g_autoptr(json_t) status = cli_read_measured_status(history->store);
-  if (status == NULL)
-    return cli_history_fail(history, "cannot read the status", EIO);
-  json_t *snapshots = json_object_get(status, "snapshots");
+  g_autoptr(CliStoreInfo) info = cli_history_measure(history);
+  if (info == NULL)
+    return CLI_FAILED;
+  g_autoptr(json_t) snapshots = json_array();
   g_autoptr(CliTable) table = cli_table_new("time|>holds|name");
-  for (guint i = 0; i < qfs_json_length(snapshots); i++) {
-    json_t *snapshot = json_array_get(snapshots, i);
-    qfs_json_set_number(snapshot, "disk_bytes", disk_bytes(status, snapshot, "bytes"));
-    /* In the result of `restore`, the member "undo" is a name. */
-    qfs_json_set_flag(snapshot, "is_undo", json_is_true(json_object_get(snapshot, "undo")));
-    json_object_del(snapshot, "undo");
-    add_row(table, snapshot);
+  for (guint i = 0; i < info->snapshots->len; i++) {
+    json_array_append_new(snapshots, snapshot_json(info, cli_info_snapshot(info, i)));
+    add_row(table, info, cli_info_snapshot(info, i));
   }
   g_autofree char *rows = cli_table_text(table),
-                  *trash = cli_size_text(disk_bytes(status, status, "trash_bytes"));
+                  *trash = cli_size_text(disk_bytes(info, info->history.trash_bytes));
   g_autoptr(GString) text = g_string_new(rows);
-  if (cli_number(status, "trash_bytes") > 0 && isatty(STDOUT_FILENO))
+  if (info->history.trash_bytes > 0 && isatty(STDOUT_FILENO))
     g_string_append_printf(
         text, "The trash holds %s more; see 'quorumfs gc --history --dry-run'.\n", trash);
   g_autoptr(json_t) result = cli_json_result();
@@ -60,20 +69,22 @@ static int list(const CliHistory *history) {
 
 /* Returns the errno value with which the change would fail, or 0. */
 static int check_change(const CliHistory *history, const char *name, gboolean deletes) {
-  g_auto(CliFd) control = cli_open_control(history->store, "config", O_WRONLY);
-  if (control < 0)
-    return errno;
+  g_autoptr(GError) error = NULL;
+  if (!cli_job_check_permission(history->store, &error))
+    return error->code;
   if (cli_history_has_snapshot(history, name))
     return deletes ? 0 : EEXIST;
   return deletes || errno != ENOENT ? errno : 0;
 }
 
 static int confirm_dry_deletion(const CliHistory *history, const char *name, json_t *result) {
-  g_autoptr(json_t) status = cli_read_measured_status(history->store);
-  json_t *snapshot = status != NULL ? cli_history_snapshot(status, name) : NULL;
+  g_autoptr(CliStoreInfo) info = cli_history_measure(history);
+  if (info == NULL)
+    return CLI_FAILED;
+  const QfsSnapshotInfo *snapshot = cli_info_find_snapshot(info, name);
   if (snapshot == NULL)
-    return cli_history_fail(history, name, status == NULL ? EIO : ESTALE);
-  const gint64 bytes = disk_bytes(status, snapshot, "bytes");
+    return cli_history_fail(history, name, ESTALE);
+  const gint64 bytes = disk_bytes(info, snapshot->bytes);
   g_autofree char *word = qfs_shell_word(name), *size = cli_size_text(bytes);
   qfs_json_set_number(result, "disk_bytes", bytes);
   return cli_confirm(result, "would delete snapshot %s, which holds %s\n", word, size);
@@ -160,10 +171,12 @@ int cli_snapshot(int argc, char **argv) {
   const gboolean lists = strcmp(arguments[0], "list") == 0,
                  deletes = strcmp(arguments[0], "delete") == 0;
   g_auto(CliHistory) history = {.command = "snapshot"};
-  status = cli_history_find_store(&history, arguments[lists ? 1 : 2],
-                                  deletes ? CLI_DISRUPTS
-                                  : lists ? CLI_READS
-                                          : CLI_HARMLESS);
+  CliAccess access = CLI_HARMLESS;
+  if (deletes)
+    access = CLI_DISRUPTS;
+  else if (lists)
+    access = CLI_READS;
+  status = cli_history_find_store(&history, arguments[lists ? 1 : 2], access);
   if (status == CLI_OK)
     status = cli_history_require_snapshots(&history);
   if (status != CLI_OK)

@@ -5,6 +5,7 @@
  * bind-mounted. If the whole store is, it unmounts first and then reports that.
  */
 #include "fs/cli/client/control_files.h"
+#include "fs/cli/client/daemon.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/commands.h"
@@ -62,8 +63,8 @@ static DaemonWatch watch_daemon(const QfsMount *mount, gboolean answers) {
   if (!answers)
     return watch;
   /* The control files are out of reach in another user's mount and in a bound subdirectory. */
-  if (!cli_read_daemon(mount->path, &watch.pid, NULL))
-    watch.pid = qfs_remount_daemon(mount);
+  g_autoptr(CliDaemon) daemon = cli_daemon_at(mount->path, NULL);
+  watch.pid = daemon != NULL ? daemon->pid : qfs_remount_daemon(mount);
   if (watch.pid > 0)
     watch.pidfd = (int)syscall(SYS_pidfd_open, watch.pid, 0);
   const int inotify = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
@@ -150,7 +151,9 @@ static gboolean await_recorded_losses(const QfsMount *mount) {
   const gint64 until_us = g_get_monotonic_time() + RECORDING_TIMEOUT_US;
   for (;; g_usleep(20000)) {
     g_autoptr(json_t) status = cli_read_status(store, NULL);
-    if (status == NULL || cli_number(status, "unstored_files") == 0)
+    const json_t *unstored = json_object_get(status, "unstored_files");
+    const gboolean is_known = json_is_integer(unstored);
+    if (!is_known || json_integer_value(unstored) == 0)
       return TRUE;
     if (g_get_monotonic_time() > until_us)
       return FALSE;

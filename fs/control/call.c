@@ -175,6 +175,9 @@ static int check_head(const Handle *handle) {
     return EACCES;
   if (verb->changes && !handle->may_change)
     return EROFS;
+  /* Such a verb checks the caller's permissions, which depend on her groups. */
+  if (verb->is_public && verb->changes && handle->call.caller.hides_groups)
+    return EACCES;
   if (head.length > verb->bytes_max)
     return E2BIG;
   /* The charge for a waiting request counts only its data. */
@@ -204,8 +207,12 @@ void control_call_write(ControlCall *call, GBytes *data, gboolean may_change,
   handle->may_change &= may_change;
   g_byte_array_append(handle->written, g_bytes_get_data(data, NULL), (guint)handle->size);
   const int error = check_head(handle);
+  if (error == EAGAIN) {
+    leave(handle, charge(handle, handle->written->len) ? 0 : ENOMEM);
+    return;
+  }
   if (error != 0) {
-    leave(handle, error != EAGAIN ? error : charge(handle, handle->written->len) ? 0 : ENOMEM);
+    leave(handle, error);
     return;
   }
   g_autoptr(GBytes) whole = g_byte_array_free_to_bytes(g_steal_pointer(&handle->written));

@@ -1,14 +1,29 @@
-/* control_files.c - reads and writes the files in .quorumfs. See control_files.h. */
+/* control_files.c - opens and reads the files in .quorumfs. See control_files.h. */
 #include "fs/cli/client/control_files.h"
 
 #include "fs/control/control.h"
-#include "fs/daemon/options.h"
-#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
+
+int cli_open_control(const CliStore *store, const char *name, int flags) {
+  if (store == NULL) {
+    errno = ENOTCONN;
+    return -1;
+  }
+  g_autofree char *path = g_strconcat(".quorumfs/", name, NULL);
+  int fd = cli_open_below(store->root, path, flags);
+  if (fd >= 0 || errno != EACCES)
+    return fd;
+  /* Only the daemon knows which file applies, because a user namespace changes the user IDs. */
+  g_autofree char *counterpart = g_strconcat(".quorumfs/" QFS_PUBLIC_PREFIX, name, NULL);
+  fd = cli_open_below(store->root, counterpart, flags);
+  if (fd < 0 && errno == ENOENT)
+    errno = EACCES;
+  return fd;
+}
 
 char *cli_read_control(const CliStore *store, const char *name, GError **error) {
   g_auto(CliFd) fd = cli_open_control(store, name, O_RDONLY);
@@ -25,17 +40,6 @@ char *cli_read_control(const CliStore *store, const char *name, GError **error) 
   return NULL;
 }
 
-int cli_write_control(const CliStore *store, const char *name, const char *text) {
-  g_autofree char *line = g_strconcat(text, "\n", NULL);
-  int fd = cli_open_control(store, name, O_WRONLY);
-  if (fd < 0)
-    return errno;
-  ssize_t put = write(fd, line, strlen(line));
-  int error = put < 0 ? errno : 0;
-  close(fd);
-  return error;
-}
-
 json_t *cli_read_status(const CliStore *store, GError **error) {
   g_autofree char *text = cli_read_control(store, "status.json", error);
   return text != NULL ? cli_parse_status(text, error) : NULL;
@@ -50,44 +54,4 @@ json_t *cli_parse_status(const char *text, GError **error) {
               "status.json does not contain a JSON object%s%s", status == NULL ? ": " : "",
               status == NULL ? failure.text : "");
   return NULL;
-}
-
-gboolean cli_status_is_multihost(json_t *status) {
-  return g_strcmp0(qfs_json_get_text(status, "engine", ""), "etcd") == 0;
-}
-
-gboolean cli_is_multihost(const CliStore *store) {
-  g_autoptr(json_t) status = cli_read_status(store, NULL);
-  return cli_status_is_multihost(status);
-}
-
-gboolean cli_read_nodes(const CliStore *store, guint *out_nodes) {
-  g_autoptr(json_t) object = cli_read_status(store, NULL);
-  if (object == NULL)
-    return FALSE;
-  *out_nodes = (guint)json_array_size(json_object_get(object, "node"));
-  return TRUE;
-}
-
-gboolean cli_read_daemon(const char *mountpoint, int *out_pid, char **out_store) {
-  g_autoptr(CliStore) store = cli_store_at(mountpoint);
-  g_autoptr(json_t) object = cli_read_status(store, NULL);
-  if (object == NULL)
-    return FALSE;
-  const guint64 own = qfs_pid_namespace();
-  const guint64 its = (guint64)qfs_json_get_number(object, "pid_namespace", (gint64)own);
-  if (out_pid != NULL)
-    *out_pid = its == own ? (int)qfs_json_get_number(object, "pid", 0) : 0;
-  if (out_store != NULL)
-    *out_store = g_strdup(qfs_json_get_text(object, "store", ""));
-  return TRUE;
-}
-
-gboolean cli_read_settings(const CliStore *store, QfsSettings *out, GError **error) {
-  g_autofree char *text = cli_read_control(store, "config", error);
-  return text != NULL && qfs_options_parse_settings(out, text, error);
-}
-
-gint64 cli_number(json_t *status, const char *name) {
-  return qfs_json_get_number(status, name, 0);
 }

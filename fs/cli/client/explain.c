@@ -5,8 +5,8 @@
 #include "fs/cli/client/explain.h"
 
 #include "fs/cli/client/control_files.h"
+#include "fs/cli/client/info.h"
 #include "fs/util/failure.h"
-#include "fs/util/json_text.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -76,11 +76,10 @@ static const char *explain_refused_open(const CliStore *store) {
 }
 
 /* Says why a host with `stale_reads` could not read from its copy in memory. */
-static const char *explain_unserved(json_t *status) {
-  if (!json_is_true(json_object_get(status, "copy_whole")))
+static const char *explain_unserved(const CliStoreInfo *info) {
+  if (!info->etcd.is_copy_whole)
     return "etcd is not responding, and the copy in memory is incomplete; see 'quorumfs status'";
-  if (qfs_json_get_number(status, "copy_age_ms", 0) >
-      qfs_json_get_number(status, "stale_reads_ms", 0))
+  if (info->etcd.copy_age_ms > info->etcd.stale_reads_ms)
     return "etcd is not responding, and the copy in memory is older than stale_reads allows";
   return "etcd is not responding, and the copy in memory cannot serve locks, large files, or keys "
          "that have just changed or expired";
@@ -89,16 +88,15 @@ static const char *explain_unserved(json_t *status) {
 static const char *explain_engine(const CliStore *store, CliActivity activity, int error) {
   if (qfs_failure_explain_multihost(error, FALSE) == NULL)
     return qfs_failure_explain(error);
-  g_autoptr(json_t) status = cli_read_status(store, NULL);
-  if (!cli_status_is_multihost(status)) {
+  g_autoptr(CliStoreInfo) info = cli_info_read(store, NULL);
+  if (info == NULL || !info->is_multihost) {
     if (activity == CLI_WHILE_READING && error == EHOSTDOWN)
       return "no available replica is known to have the latest version";
     return qfs_failure_explain(error);
   }
-  if (error == EHOSTDOWN && qfs_json_get_number(status, "stale_reads_ms", 0) > 0)
-    return explain_unserved(status);
-  return qfs_failure_explain_multihost(error,
-                                       qfs_json_get_text(status, "bucket_error", NULL) != NULL);
+  if (error == EHOSTDOWN && info->etcd.stale_reads_ms > 0)
+    return explain_unserved(info);
+  return qfs_failure_explain_multihost(error, info->etcd.is_bucket_failing);
 }
 
 const char *cli_explain(const CliStore *store, CliActivity activity, int error) {

@@ -17,6 +17,16 @@ CliStoreInfo *cli_info_read(const CliStore *store, GError **error) {
   return info;
 }
 
+gboolean cli_info_refresh(CliStoreInfo *info, const CliStore *store, GError **error) {
+  g_autoptr(CliStoreInfo) other = cli_info_read(store, error);
+  if (other == NULL)
+    return FALSE;
+  const CliStoreInfo earlier = *info;
+  *info = *other;
+  *other = earlier;
+  return TRUE;
+}
+
 const QfsSnapshotInfo *cli_info_snapshot(const CliStoreInfo *info, guint index) {
   g_assert(index < info->snapshots->len);
   return &g_array_index(info->snapshots, QfsSnapshotInfo, index);

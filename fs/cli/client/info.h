@@ -13,6 +13,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliStoreInfo, qfs_store_info_free)
 
 /* Any user may ask. The errors are those of rpc.h, so a daemon of another protocol is refused. */
 CliStoreInfo *cli_info_read(const CliStore *store, GError **error);
+/* Replaces the contents of `info`, which ends all that was borrowed from it. A failure changes nothing. */
+gboolean cli_info_refresh(CliStoreInfo *info, const CliStore *store, GError **error);
 
 /* Returns the borrowed snapshot at `index`, which must exist. */
 const QfsSnapshotInfo *cli_info_snapshot(const CliStoreInfo *info, guint index);

@@ -1,6 +1,7 @@
 /* rpc.c - sends a request through .quorumfs/rpc, and checks its reply. See rpc.h. */
 #include "fs/cli/client/rpc.h"
 
+#include "fs/cli/client/control_files.h"
 #include "fs/cli/client/explain.h"
 
 #include <errno.h>
@@ -21,7 +22,7 @@ struct CliRpc {
 
 /* ---- Errors ---- */
 
-/* `request` is NULL while the handle is being opened. */
+/* `request` is NULL while the handle is being opened, or if the daemon has refused its verb. */
 static CliActivity activity_of(const CliRpc *rpc, const QfsRpcMessage *request, gboolean was_sent) {
   if ((rpc->flags & CLI_RPC_RECORDS) != 0)
     return CLI_WHILE_COPYING;
@@ -161,7 +162,8 @@ QfsRpcMessage *cli_rpc_call(CliRpc *rpc, const QfsRpcMessage *request, GError **
     number = EPROTO;
   if (number == 0)
     return g_steal_pointer(&reply);
-  fail(rpc, activity_of(rpc, request, was_sent), number, reply, error);
+  const gboolean is_refused = !was_sent && number == EACCES;
+  fail(rpc, activity_of(rpc, is_refused ? NULL : request, was_sent), number, reply, error);
   return NULL;
 }
 

@@ -1,6 +1,7 @@
 /* states.c - the directories .quorumfs/at and .quorumfs/snapshots. See states.h. */
 #include "fs/cli/client/states.h"
 
+#include "fs/cli/client/control_files.h"
 #include "fs/util/snapshot_name.h"
 
 #include <errno.h>

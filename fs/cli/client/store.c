@@ -16,23 +16,6 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-int cli_open_control(const CliStore *store, const char *name, int flags) {
-  if (store == NULL) {
-    errno = ENOTCONN;
-    return -1;
-  }
-  g_autofree char *path = g_strconcat(".quorumfs/", name, NULL);
-  int fd = cli_open_below(store->root, path, flags);
-  if (fd >= 0 || errno != EACCES)
-    return fd;
-  /* Only the daemon knows which file applies, because a user namespace changes the user IDs. */
-  g_autofree char *counterpart = g_strconcat(".quorumfs/" QFS_PUBLIC_PREFIX, name, NULL);
-  fd = cli_open_below(store->root, counterpart, flags);
-  if (fd < 0 && errno == ENOENT)
-    errno = EACCES;
-  return fd;
-}
-
 /* ---- Opening a store ---- */
 
 void cli_store_free(CliStore *store) {

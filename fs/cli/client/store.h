@@ -1,6 +1,6 @@
 /* store.h - a mounted store, and the other mounts inside it. path.h finds the store of a path.
  *
- * Threading: any thread may call cli_open_control. Call the other functions from the main thread.
+ * Threading: call these functions from the main thread.
  */
 #pragma once
 
@@ -29,7 +29,3 @@ const char *cli_store_cover(const CliStore *store, const char *key);
 const char *cli_store_hider(const CliStore *store, const char *key);
 /* Fails if a mount keeps changes from reaching `key`. */
 gboolean cli_store_check_uncovered(const CliStore *store, const char *key, GError **error);
-
-/* Opens .quorumfs/NAME as cli_open_below does, or its public counterpart if the caller may not open
- * NAME. If `store` is NULL, fails with ENOTCONN. */
-int cli_open_control(const CliStore *store, const char *name, int flags);

@@ -53,5 +53,7 @@ int cli_exit_status(int status);
 /* Prints an error of the client. Returns CLI_UNKNOWN if a change may have been applied, and otherwise
  * CLI_FAILED. */
 int cli_report(const GError *error);
+/* Likewise for an error without a subject, whose message gets the prefix "SUBJECT: ". */
+int cli_report_for(const char *subject, const GError *error);
 /* Prints the error that cli_set_errno makes of these arguments, and returns CLI_FAILED. */
 int cli_fail_errno(const char *subject, int number, const char *explanation);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "fs/cli/client/descriptor.h"
+#include "fs/cli/client/info.h"
 #include "fs/cli/client/path.h"
 
 /* A paragraph for help texts that explains which store a command uses when PATH is omitted. It
@@ -58,6 +59,7 @@ typedef struct {
  */
 CliStore *cli_find_store(const char *command, const char *path, CliAccess access,
                          const CliKeywords *keywords);
-/* Prints an error and returns TRUE if `store` uses the etcd engine. Such a store has
- * no replicas of its own, so commands that act on replicas do not apply to it. */
-gboolean cli_lacks_replicas(const char *command, const CliStore *store);
+/* Returns the description of `store`, or NULL after printing an error. */
+CliStoreInfo *cli_describe_store(const char *command, const CliStore *store);
+/* Likewise for a command that needs nodes and replicas, so a store in etcd is an error. */
+CliStoreInfo *cli_describe_replicas(const char *command, const CliStore *store);

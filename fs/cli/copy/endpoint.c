@@ -2,7 +2,7 @@
  * stores. See endpoint.h. */
 #include "fs/cli/copy/endpoint.h"
 
-#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/info.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
@@ -84,12 +84,10 @@ static int examine_mount(CopyEndpoint *endpoint, CliPath *resolved, const char *
     cli_fail(cli_code(error->code), "copy: %s", error->message);
     return CLI_FAILED;
   }
-  g_autoptr(json_t) status = cli_read_status(endpoint->mounted, &error);
-  if (status == NULL) {
-    cli_fail(cli_code(error->code), "copy: %s", error->message);
-    return CLI_FAILED;
-  }
-  endpoint->is_encrypted = json_is_true(json_object_get(status, "encrypted"));
+  g_autoptr(CliStoreInfo) info = cli_info_read(endpoint->mounted, &error);
+  if (info == NULL)
+    return cli_report_for("copy", error);
+  endpoint->is_encrypted = info->is_encrypted;
   return CLI_OK;
 }
 
@@ -128,11 +126,13 @@ static gboolean may_be_store(const char *dir) {
 }
 
 void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
-  QfsSettings settings = {0};
   const gboolean is_etcd = target->store == NULL;
-  if (target->options == NULL || (!is_etcd && may_be_store(target->store)) ||
-      !cli_read_settings(source->mounted, &settings, NULL))
+  if (target->options == NULL || (!is_etcd && may_be_store(target->store)))
     return;
+  g_autoptr(CliStoreInfo) info = cli_info_read(source->mounted, NULL);
+  if (info == NULL)
+    return;
+  QfsSettings settings = info->settings;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     settings.is_set[i] &=
         settings.value[i] != qfs_setting_table[i].default_value && qfs_setting_applies(i, is_etcd);
@@ -140,17 +140,16 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
     /* These two describe the source's cluster. */
     settings.is_set[QFS_SETTING_COMPACT] = settings.is_set[QFS_SETTING_ETCD_QUOTA] = FALSE;
     /* A bucket has lengthened this one, and does so again if the target has one. */
-    g_autoptr(json_t) status = cli_read_status(source->mounted, NULL);
-    settings.is_set[QFS_SETTING_GC_DELAY] &= !json_is_string(json_object_get(status, "s3"));
+    if (info->is_multihost && info->etcd.has_bucket)
+      settings.is_set[QFS_SETTING_GC_DELAY] = FALSE;
     target->inherited = settings;
     return;
   }
   g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
   /* Programs that delete unused files rely on the access times of a store that keeps them. */
   struct statvfs st;
-  g_autoptr(json_t) status = cli_read_status(source->mounted, NULL);
   const gboolean has_atimes =
-      g_strcmp0(qfs_json_get_text(status, "saved_atime", NULL), "relatime") == 0 ||
+      (!info->is_multihost && info->embedded.keeps_atimes) ||
       (fstatvfs(source->mounted->root, &st) == 0 && (st.f_flag & ST_NOATIME) == 0);
   target->options = g_strconcat(inherited, has_atimes ? ",relatime," : ",", given, NULL);
 }

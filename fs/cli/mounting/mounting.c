@@ -10,7 +10,7 @@
  */
 #include "fs/cli/mounting/mounting.h"
 
-#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/daemon.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
@@ -347,10 +347,9 @@ static const char *find_key_difference(const QfsOptions *options, const char *pa
   if (!options->is_etcd)
     return NULL;
   const char *wanted = options->engine.etcd.encryption_key_file;
-  g_autoptr(CliStore) store = cli_store_at(path);
-  g_autoptr(json_t) status = cli_read_status(store, NULL);
+  g_autoptr(CliDaemon) daemon = cli_daemon_at(path, NULL);
   g_autofree char *present = find_key_file(path);
-  const gboolean has_key = present != NULL || json_is_true(json_object_get(status, "encrypted"));
+  const gboolean has_key = present != NULL || (daemon != NULL && daemon->is_encrypted);
   if (!has_key)
     return wanted != NULL ? "without encryption_key_file=" : NULL;
   if (wanted == NULL)
@@ -388,8 +387,9 @@ static void print_log_line(const char *text) {
 
 static int already_mounted(const CliMountRequest *flags, const QfsOptions *options,
                            const QfsMountpoint *point) {
-  g_autofree char *store = NULL;
-  gboolean known = cli_read_daemon(point->path, NULL, &store);
+  g_autoptr(CliDaemon) daemon = cli_daemon_at(point->path, NULL);
+  const gboolean known = daemon != NULL;
+  const char *store = known ? daemon->store : NULL;
   const gboolean is_entry = flags->is_for_mount8 && satisfies_entry(options, store, point->path);
   const gboolean is_reused = known && flags->reuse && is_same_store(options, store);
   const char *difference = is_entry || is_reused ? find_key_difference(options, point->path) : NULL;

@@ -4,7 +4,7 @@
  * passes the options of the fstab entry or of the mount table together with those of its command
  * line, and it omits a flag such as noexec to turn it off.
  */
-#include "fs/cli/client/control_files.h"
+#include "fs/cli/client/daemon.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/mounting/mounting.h"
 #include "fs/daemon/mountpoint.h"
@@ -59,25 +59,23 @@ static gboolean enables_atime(char **items, const struct statvfs *st) {
 /* Checks that the daemon at `path` may write. A daemon that was started with `ro` has opened its
  * store for reading, and with etcd it has not proved that it owns the bucket. */
 static gboolean check_daemon_writes(const char *path) {
-  g_autoptr(CliStore) store = cli_store_at(path);
-  g_autoptr(json_t) status = cli_read_status(store, NULL);
-  if (status != NULL && json_is_false(json_object_get(status, "started_ro")))
+  g_autoptr(CliDaemon) daemon = cli_daemon_at(path, NULL);
+  if (daemon != NULL && !daemon->was_started_read_only)
     return TRUE;
   cli_error("cannot make %s writable, because %s; unmount the store and mount it again", path,
-            status != NULL ? "its daemon was started with the option ro"
+            daemon != NULL ? "its daemon was started with the option ro"
                            : "the status of its daemon cannot be read");
   return FALSE;
 }
 
 /* Checks that the store at `path` uses the embedded engine. With fsname=, the mount table does not tell. */
 static gboolean check_suid_is_safe(const char *path) {
-  g_autoptr(CliStore) store = cli_store_at(path);
-  g_autoptr(json_t) status = cli_read_status(store, NULL);
-  if (status != NULL && !cli_status_is_multihost(status))
+  g_autoptr(CliDaemon) daemon = cli_daemon_at(path, NULL);
+  if (daemon != NULL && !daemon->is_multihost)
     return TRUE;
   cli_error(
       "cannot remount %s: %s", path,
-      status != NULL
+      daemon != NULL
           ? QFS_OPTIONS_NO_SUID
           : "allow_suid requires the embedded engine, and the status of the daemon cannot be read");
   return FALSE;

@@ -1,6 +1,5 @@
 /* list.c - `quorumfs undelete --list`, which prints the entries of the trash. */
 #include "fs/cli/client/author.h"
-#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/shell.h"
@@ -56,9 +55,7 @@ static const char *remark_on(json_t *entry) {
 
 static void add_row(CliTable *table, json_t *entry) {
   g_autofree char *time = cli_local_time(qfs_json_get_text(entry, "deleted", NULL)),
-                  *size = cli_size_text(json_is_null(json_object_get(entry, "size"))
-                                            ? -1
-                                            : cli_number(entry, "size")),
+                  *size = cli_size_text(qfs_json_get_number(entry, "size", -1)),
                   *path = qfs_shell_word(qfs_json_get_text(entry, "path", NULL)),
                   *by = cli_author_word_of_json(json_object_get(entry, "deleted_by"));
   const char *slash = json_is_true(json_object_get(entry, "directory")) ? "/" : "";

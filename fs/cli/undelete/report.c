@@ -1,5 +1,4 @@
 /* report.c - reports what `quorumfs undelete` has restored and left out. */
-#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/history/when/timeline.h"
@@ -217,7 +216,8 @@ void undelete_report_left_out(Undelete *u) {
 }
 
 static void add_count(Summary *summary, const char *name, guint64 count) {
-  qfs_json_set_number(summary->result, name, cli_number(summary->result, name) + (gint64)count);
+  const gint64 so_far = qfs_json_get_number(summary->result, name, 0);
+  qfs_json_set_number(summary->result, name, so_far + (gint64)count);
 }
 
 /* Sets the member `name`, which becomes null if the paths differ in it. */

@@ -1,4 +1,5 @@
 /* restore.c - runs the rollback of `quorumfs undelete`, which only adds files. */
+#include "fs/cli/client/states.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/history/common/copy_file.h"
 #include "fs/cli/undelete/undelete_private.h"
@@ -30,7 +31,7 @@ int undelete_restore(Undelete *u) {
     return cli_history_fail(&u->history, u->target, errno);
   const gboolean is_by_name = u->into != NULL && u->history.key[0] != '\0';
   /* Keeping the snapshot's root open prevents the snapshot from expiring. */
-  g_auto(CliFd) trash = cli_open_control(u->history.store, QFS_AT_NAME, O_PATH),
+  g_auto(CliFd) trash = cli_states_open(u->history.store, "", O_PATH),
                 top = cli_state_open(&u->history, &u->at),
                 from = cli_open_parent(top, is_by_name && u->removal == NULL ? u->history.key : "");
   if (from < 0)

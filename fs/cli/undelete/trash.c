@@ -8,7 +8,6 @@
  * the rest, names the loss and exits with 1. So it does if the first part of the removal may have
  * expired, or if one process deleted a journal and then its database.
  */
-#include "fs/cli/client/control_files.h"
 #include "fs/cli/history/when/offers.h"
 #include "fs/cli/undelete/undelete_private.h"
 #include "fs/util/shell.h"
@@ -21,13 +20,13 @@
 /* ---- Explaining that nothing can be restored ---- */
 
 static const char *why_not_kept(const Undelete *u, const QfsDeleted *node) {
-  json_t *status = u->history.status;
-  if (cli_number(status, "history_s") == 0)
+  const CliStoreInfo *info = u->history.info;
+  if (info->history.history_s == 0)
     return " (the trash is disabled by history=0)";
   if (qfs_deleted_lost(node) != NULL)
     return " (history was shortened, or had no space for it; see 'quorumfs status')";
-  if (!u->history.is_multihost && (cli_number(status, "history_shortened_snapshots") > 0 ||
-                                   cli_number(status, "history_budget_bytes") == 0))
+  if (!u->history.is_multihost &&
+      (info->embedded.shortened_snapshots > 0 || info->embedded.history_budget_bytes == 0))
     return " (history was shortened to save disk space; see 'quorumfs status')";
   return " (it has expired, or was not deleted)";
 }

@@ -80,7 +80,25 @@ for verb in itertools.count():
 reading="SCAN BEGIN VIEW LIST GET LOOK READ SEEK CHANGES NODES INFO"
 is "$(verbs_by_ioctl O_RDWR | xargs)" "$reading" "no ioctl changes anything, even on a writable handle"
 
-cd / && unmount_store && mount_store ro || exit 1
+# ---- A daemon of another protocol ----
+ln -s "$(dirname "$QUORUMFS")/tests/lib/otherprotocol.so" "$work/other.so" # LD_PRELOAD cannot hold a path with spaces.
+other() { limited 120 env LD_PRELOAD="$work/other.so" "$QUORUMFS" "$@"; }
+q snapshot create -q kept . || exit 1
+for line in "gc ." "gc --dry-run ." "gc --history ." "gc --history --dry-run ." "scrub ." "scrub --quick ." \
+  "partition ." "partition . heal" "snapshot list ." "snapshot create new ." "snapshot delete kept ." "watch ." \
+  "nodes ." "nodes --json ." "nodes . 1 down" "config ." "config . sync=on" "log txn" "diff kept ." "undelete --list ." \
+  "restore --at kept txn" "put txn/reused x" "delete txn/reused"; do
+  read -ra words <<<"$line"
+  fails_with 1 "different version of quorumfs" "'$line' refuses a daemon of another protocol" other "${words[@]}"
+done
+fails_with 2 "different version of quorumfs" "so does get" other get --json txn/reused
+is "$(ls .quorumfs/snapshots) $(cat txn/reused)" "kept v" "those commands have changed nothing"
+passes "status works with such a daemon" other status .
+passes "so does mount --reuse" other mount --reuse -o "store=$store" "$mnt"
+
+cd / && passes "and so does umount" other umount "$mnt"
+reap "$daemon"
+mount_store ro || exit 1
 is "$(verbs_by_ioctl O_RDONLY | xargs)" "$reading" "a read-only mount serves only the verbs that read"
 fails_with 1 "Read-only file system" "it refuses a put" q put "$mnt/txn/reused" x
 is "$(q get --json --recursive "$mnt/txn" | grep -c '"value"')" 2 "get exports a tree from it"

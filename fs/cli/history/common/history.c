@@ -1,8 +1,8 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/common/history.h"
-#include "fs/cli/client/control_files.h"
 #include "fs/cli/client/explain.h"
-#include "fs/cli/client/rpc.h"
+#include "fs/cli/client/job.h"
+#include "fs/cli/client/states.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
 #include "fs/util/shell.h"
@@ -18,7 +18,7 @@ void cli_history_clear(CliHistory *history) {
   g_free(history->path);
   cli_store_free(history->store);
   g_free(history->key);
-  json_decref(history->status);
+  qfs_store_info_free(history->info);
 }
 
 static const char *explain(const CliHistory *history, int error) {
@@ -98,12 +98,12 @@ void cli_history_append_expiring(GString *text, guint count) {
                            count, count == 1 ? "" : "s");
 }
 
-json_t *cli_history_status(const CliHistory *history) {
+CliStoreInfo *cli_history_measure(const CliHistory *history) {
   g_autoptr(GError) error = NULL;
-  g_autoptr(json_t) status = cli_read_status(history->store, &error);
-  if (status == NULL)
-    cli_error("%s: %s", history->command, error->message);
-  return g_steal_pointer(&status);
+  CliStoreInfo *info = cli_job_measure_history(history->store, &error);
+  if (info == NULL)
+    cli_report_for(history->command, error);
+  return info;
 }
 
 char *cli_path_word(const char *root, const char *key, gboolean is_directory) {
@@ -123,16 +123,15 @@ void cli_set_size(json_t *object, gint64 size) {
 /* Checks access to the history by opening .quorumfs/at, and by listing it if the store keeps
  * snapshots. Returns an exit status. */
 static int check_access(const CliHistory *history) {
-  g_auto(CliFd) at = cli_open_control(history->store, QFS_AT_NAME, CLI_OPEN_DIRECTORY);
+  g_auto(CliFd) at = cli_states_open(history->store, "", CLI_OPEN_DIRECTORY);
   char entries[1024];
-  const int error =
-      at < 0 || (!history->is_multihost && getdents64(at, entries, sizeof entries) < 0) ? errno : 0;
-  if (error == EACCES)
-    cli_fail(CLI_CODE_DENIED, "%s: only root and the user who mounted the store may read %s",
-             history->command, !history->is_multihost ? "snapshots" : "the trash");
-  return error == 0        ? CLI_OK
-         : error == EACCES ? CLI_FAILED
-                           : cli_history_fail(history, history->root, error);
+  if (at >= 0 && (history->is_multihost || getdents64(at, entries, sizeof entries) >= 0))
+    return CLI_OK;
+  if (errno != EACCES)
+    return cli_history_fail(history, history->root, errno);
+  cli_fail(CLI_CODE_DENIED, "%s: only root and the user who mounted the store may read %s",
+           history->command, history->is_multihost ? "the trash" : "snapshots");
+  return CLI_FAILED;
 }
 
 /* Returns a newly allocated copy of `path`, which is made absolute if the working directory has been
@@ -154,27 +153,23 @@ static char *resolve_in_deleted_cwd(const char *path) {
   return g_build_filename(dir, rest, NULL);
 }
 
-/* Only a store in etcd has a clock of its own. */
-static gint64 skew_of(json_t *status) {
-  json_t *hosts = json_object_get(status, "hosts");
-  for (guint i = 0; hosts != NULL && i < qfs_json_length(hosts); i++) {
-    json_t *host = json_array_get(hosts, i);
-    if (json_is_true(json_object_get(host, "this")))
-      return qfs_json_get_number(host, "clock_skew_ms", 0);
-  }
-  return 0;
-}
-
 static int adopt(CliHistory *history, CliStore *store, const char *key) {
   history->store = store;
   history->root = store->path;
-  history->is_multihost = cli_is_multihost(store);
   history->key = g_strdup(key);
-  if (check_access(history) != CLI_OK || (history->status = cli_history_status(history)) == NULL)
+  history->info = cli_describe_store(history->command, store);
+  if (history->info == NULL)
     return CLI_FAILED;
+  history->is_multihost = history->info->is_multihost;
+  if (check_access(history) != CLI_OK)
+    return CLI_FAILED;
+  /* The check may have waited until the daemon knew its snapshots. */
+  g_autoptr(GError) error = NULL;
+  if (!history->is_multihost && !cli_info_refresh(history->info, store, &error))
+    return cli_report_for(history->command, error);
   if (history->began_us == 0)
     history->began_us = g_get_real_time();
-  history->skew_ms = skew_of(history->status);
+  history->skew_ms = history->is_multihost ? history->info->etcd.clock_skew_ms : 0;
   history->now_s = (history->began_us / 1000 - history->skew_ms) / 1000;
   return CLI_OK;
 }
@@ -233,43 +228,23 @@ gboolean cli_is_too_deep(const char *key) {
 
 const char *cli_name_of(const char *key) {
   const char *slash = strrchr(key, '/');
-  return slash != NULL ? slash + 1 : key[0] != '\0' ? key : ".";
+  if (slash != NULL)
+    return slash + 1;
+  return key[0] != '\0' ? key : ".";
 }
 
 /* ---- Finding a snapshot ---- */
 
-const char *cli_history_when(json_t *snapshot) {
-  return qfs_json_get_text(snapshot,
-                           json_is_null(json_object_get(snapshot, "name")) ? "time" : "name", NULL);
-}
-
-json_t *cli_history_snapshot(json_t *status, const char *when) {
-  json_t *snapshots = json_object_get(status, "snapshots");
-  json_t *found = NULL;
-  for (guint i = 0; i < qfs_json_length(snapshots); i++) {
-    json_t *snapshot = json_array_get(snapshots, i);
-    if (g_strcmp0(cli_history_when(snapshot), when) == 0 &&
-        (found == NULL || !json_is_null(json_object_get(snapshot, "name"))))
-      found = snapshot;
-  }
-  return found;
-}
-
 int cli_history_change_snapshot(const CliHistory *history, const char *name, gboolean deletes) {
-  g_auto(CliFd) dir = cli_open_control(history->store, QFS_SNAPSHOTS_NAME, O_PATH);
-  return dir < 0 || (deletes ? unlinkat(dir, name, AT_REMOVEDIR) : mkdirat(dir, name, 0700)) != 0
-             ? errno
-             : 0;
-}
-
-static int open_in(const CliHistory *history, const char *dir, const char *name, int flags) {
-  g_autofree char *path = g_build_filename(dir, name, NULL);
-  return cli_open_control(history->store, path, flags);
+  g_autoptr(GError) error = NULL;
+  const gboolean is_done = deletes ? cli_states_delete_named(history->store, name, &error)
+                                   : cli_states_create_named(history->store, name, &error);
+  return is_done ? 0 : error->code;
 }
 
 static int open_named(const CliHistory *history, const char *name, int flags) {
   errno = ENOENT;
-  return !history->is_multihost ? open_in(history, QFS_SNAPSHOTS_NAME, name, flags) : -1;
+  return !history->is_multihost ? cli_states_open_named(history->store, name, flags) : -1;
 }
 
 gboolean cli_history_has_snapshot(const CliHistory *history, const char *name) {
@@ -281,14 +256,17 @@ int cli_history_open(const CliHistory *history, const char *when) {
   if (when == NULL)
     return cli_open_below(history->store->root, "", CLI_OPEN_DIRECTORY);
   const int fd = open_named(history, when, CLI_OPEN_DIRECTORY);
-  return fd >= 0 || errno != ENOENT ? fd : open_in(history, QFS_AT_NAME, when, CLI_OPEN_DIRECTORY);
+  return fd >= 0 || errno != ENOENT ? fd
+                                    : cli_states_open(history->store, when, CLI_OPEN_DIRECTORY);
 }
 
 /* The kernel answers for a removed directory by itself: it finds no name there, and lists none. Opening
  * the directory again asks the daemon, which knows the snapshot by its ID. */
 int cli_history_check(int top) {
   g_auto(CliFd) root = cli_open_below(top, "", CLI_OPEN_DIRECTORY);
-  return root >= 0 ? 0 : errno == ENOENT ? ESTALE : errno;
+  if (root >= 0)
+    return 0;
+  return errno == ENOENT ? ESTALE : errno;
 }
 
 /* ---- Stopping ---- */
@@ -306,21 +284,5 @@ void cli_stop_at_signals(void) {
     struct sigaction before;
     if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
       sigaction(numbers[i], &action, NULL);
-  }
-}
-
-#define MEASURE_POLL_US (20 * 1000)
-/* On a busy store a measurement may never be current. An earlier one is then used. */
-#define MEASURE_POLLS_MAX (10 * G_USEC_PER_SEC / MEASURE_POLL_US)
-
-json_t *cli_read_measured_status(const CliStore *store) {
-  const gboolean is_measuring = cli_write_control(store, "gc", "measure") == 0;
-  for (guint polls = 0;; polls++) {
-    g_autoptr(json_t) status = cli_read_status(store, NULL);
-    if (status == NULL || !is_measuring || polls == MEASURE_POLLS_MAX ||
-        !json_is_true(json_object_get(status, "history_gc_running")) ||
-        qfs_json_get_text(status, "history_gc_waits_for", NULL) != NULL)
-      return g_steal_pointer(&status);
-    g_usleep(MEASURE_POLL_US);
   }
 }

@@ -50,7 +50,7 @@ typedef struct {
   const char *root;      /* The path of the mount point, which belongs to `store`. */
   gboolean is_multihost; /* The store is in etcd, and has a trash but no snapshots. */
   char *key;             /* The path relative to the mount point. */
-  json_t *status;        /* The store's status.json, as it was when the path was found. */
+  CliStoreInfo *info;    /* As of when the path was found, or a time was last resolved. */
   gint64 skew_ms;        /* By how much the wall clock is ahead of the store's clock. */
   gint64 now_s;          /* `began_us` by the store's clock. */
 } CliHistory;
@@ -74,16 +74,12 @@ int cli_history_fail_reading(const CliHistory *history, const char *what, int er
 int cli_history_fail_expired(const CliHistory *history, const char *when);
 /* Appends the line that reports `count` skipped keys with deadlines, unless `count` is 0. */
 void cli_history_append_expiring(GString *text, guint count);
-/* Reads status.json. The caller releases the result. On failure, prints an error and returns NULL. */
-json_t *cli_history_status(const CliHistory *history);
+/* Returns the result of cli_job_measure_history. On failure, prints an error and returns NULL. */
+CliStoreInfo *cli_history_measure(const CliHistory *history);
 /* Returns the allocated path of `key` below `root`, quoted for a shell. That of a directory ends in '/'. */
 char *cli_path_word(const char *root, const char *key, gboolean is_directory);
 /* Sets the member "size" of `object`, which is null if `size` is negative. */
 void cli_set_size(json_t *object, gint64 size);
-/* Returns the name or time that selects `snapshot`, an element of "snapshots" in status.json. */
-const char *cli_history_when(json_t *snapshot);
-/* Returns the element of "snapshots" in `status` that cli_history_open opens for `when`, or NULL. */
-json_t *cli_history_snapshot(json_t *status, const char *when);
 /* Creates the named snapshot `name`, or deletes it. Returns 0 or an errno value. */
 int cli_history_change_snapshot(const CliHistory *history, const char *name, gboolean deletes);
 /* Returns TRUE if a snapshot is named `name`. Otherwise sets errno. */
@@ -113,6 +109,3 @@ const char *cli_name_of(const char *key);
 extern volatile sig_atomic_t cli_stopped_by;
 /* Catches the signals that end a command, so that it can stop without leaving temporary names. */
 void cli_stop_at_signals(void);
-
-/* Like cli_read_status, but first waits up to ten seconds until the history has been measured. */
-json_t *cli_read_measured_status(const CliStore *store);

@@ -1,23 +1,22 @@
 /* state.c - names, opens and reads the states of a store. See state.h. */
 #include "fs/cli/history/common/state.h"
 #include "cluster/request.h"
-#include "fs/cli/client/control_files.h"
 #include "fs/cli/client/rpc.h"
 #include "fs/cli/common/output.h"
 #include "fs/util/shell.h"
 
-CliState cli_state_of_snapshot(json_t *snapshot) {
-  const char *name = cli_history_when(snapshot);
+CliState cli_state_of_snapshot(const QfsSnapshotInfo *snapshot) {
   CliState state = {.kind = CLI_STATE_SNAPSHOT,
-                    .id = (guint64)cli_number(snapshot, "id"),
-                    .is_automatic = json_is_null(json_object_get(snapshot, "name"))};
-  qfs_snapshot_time_parse(qfs_json_get_text(snapshot, "time", ""), 0, &state.time_s);
-  g_strlcpy(state.name, name != NULL ? name : "", sizeof state.name);
+                    .id = snapshot->id,
+                    .time_s = snapshot->time_s,
+                    .is_automatic = snapshot->is_automatic};
+  G_STATIC_ASSERT(sizeof state.name == sizeof snapshot->name);
+  g_strlcpy(state.name, snapshot->name, sizeof state.name);
   return state;
 }
 
 CliState cli_state_named(const CliHistory *history, const char *name) {
-  json_t *snapshot = cli_history_snapshot(history->status, name);
+  const QfsSnapshotInfo *snapshot = cli_info_find_snapshot(history->info, name);
   if (snapshot != NULL)
     return cli_state_of_snapshot(snapshot);
   CliState state = {.kind = g_str_equal(name, QFS_WHEN_NOW) ? CLI_STATE_NOW : CLI_STATE_NONE};

@@ -31,8 +31,7 @@ typedef struct {
 
 #define CLI_NOW (&(const CliState){.kind = CLI_STATE_NOW, .name = QFS_WHEN_NOW})
 
-/* Returns the state for an element of "snapshots" in status.json. */
-CliState cli_state_of_snapshot(json_t *snapshot);
+CliState cli_state_of_snapshot(const QfsSnapshotInfo *snapshot);
 /* Returns the state that has exactly this name, or one of CLI_STATE_NONE. A snapshot takes precedence. A
  * revision or trash entry need not exist. */
 CliState cli_state_named(const CliHistory *history, const char *name);

@@ -6,7 +6,6 @@
 #include "fs/cli/history/rollback/trash_space.h"
 
 #include "cluster/multihost.h"
-#include "fs/cli/client/control_files.h"
 #include "fs/cli/common/error.h"
 #include "fs/control/status/format.h"
 #include "fs/util/shell.h"
@@ -80,16 +79,16 @@ static char *describe_excess(guint64 needed, const char *limit, guint64 availabl
 }
 
 /* Returns the allocated reason why the trash cannot meet `demand`, with advice, or NULL if it can. */
-static char *find_obstacle(const Demand *demand, json_t *status) {
-  if (cli_number(status, "history_s") == 0)
+static char *find_obstacle(const Demand *demand, const CliStoreInfo *info) {
+  if (info->history.history_s == 0)
     return g_strdup("the setting history is 0; raise it with 'quorumfs config'");
-  const guint64 size = safe_part((guint64)cli_number(status, "history_size_bytes"));
+  const guint64 size = safe_part(info->etcd.history_size);
   if (size != 0 && demand->file_bytes > size)
     return describe_excess(demand->file_bytes, "the setting history_size", size,
                            "raise it with 'quorumfs config'");
-  const guint64 limit = qfs_etcd_usable_bytes((guint64)cli_number(status, "quota_bytes")),
-                peak = (guint64)cli_number(status, "db_used_bytes") + demand->growth;
-  if (json_is_true(json_object_get(status, "trash_suspended")) || peak >= limit / 2) {
+  const guint64 limit = qfs_etcd_usable_bytes(info->etcd.quota_bytes),
+                peak = info->etcd.db_used_bytes + demand->growth;
+  if (info->etcd.is_trash_suspended || peak >= limit / 2) {
     g_autofree char *peak_text = status_size_text(peak), *half = status_size_text(limit / 2);
     return g_strdup_printf(
         "the rollback may fill etcd to %s, and the trash takes nothing above %s; "
@@ -102,9 +101,10 @@ static char *find_obstacle(const Demand *demand, json_t *status) {
                                       : NULL;
 }
 
-int qfs_restore_check_trash(const QfsRollback *rollback, json_t *status) {
-  const Demand demand = estimate_demand(rollback, json_is_string(json_object_get(status, "s3")));
-  g_autofree char *obstacle = demand.largest != NULL ? find_obstacle(&demand, status) : NULL;
+int qfs_restore_check_trash(const QfsRollback *rollback, const CliStoreInfo *info) {
+  g_assert(info->is_multihost);
+  const Demand demand = estimate_demand(rollback, info->etcd.has_bucket);
+  g_autofree char *obstacle = demand.largest != NULL ? find_obstacle(&demand, info) : NULL;
   if (obstacle == NULL)
     return CLI_OK;
   g_autofree char *path = g_build_filename(rollback->history->root, demand.largest->live_key, NULL);
@@ -117,13 +117,14 @@ int qfs_restore_check_trash(const QfsRollback *rollback, json_t *status) {
   return CLI_FAILED;
 }
 
-int qfs_restore_confirm_trash(const QfsRollback *rollback, json_t *status) {
+int qfs_restore_confirm_trash(const QfsRollback *rollback, const CliStoreInfo *info) {
   if (estimate_demand(rollback, FALSE).largest == NULL)
     return CLI_OK;
-  g_autoptr(json_t) now = cli_history_status(rollback->history);
+  g_autoptr(CliStoreInfo) now =
+      cli_describe_store(rollback->history->command, rollback->history->store);
   if (now == NULL)
     return CLI_FAILED;
-  if (cli_number(now, "trash_not_kept") == cli_number(status, "trash_not_kept"))
+  if (now->etcd.trash_not_kept == info->etcd.trash_not_kept)
     return CLI_OK;
   g_autofree char *path = qfs_shell_path(rollback->history->path);
   cli_fail(

@@ -5,16 +5,15 @@
  *
  * Errors: each function returns an exit status, and has printed its error.
  *
- * Threading: call these functions from the main thread only. `status` is status.json from before the rollback.
+ * Threading: call these functions from the main thread only. `info` is from before the rollback.
  */
 #pragma once
 
 #include "fs/cli/history/rollback/rollback.h"
-#include "fs/util/json_text.h"
 
 /* Fails unless the trash will have space for all that the planned `rollback` discards, even after the rollback
  * has written its files. This is an estimate that errs towards refusing. It does not block. */
-int qfs_restore_check_trash(const QfsRollback *rollback, json_t *status);
+int qfs_restore_check_trash(const QfsRollback *rollback, const CliStoreInfo *info);
 /* Fails if the trash has refused a file of this host while `rollback` was applied, which the estimate cannot
  * rule out if other programs fill etcd at the same time. It blocks on the mount. */
-int qfs_restore_confirm_trash(const QfsRollback *rollback, json_t *status);
+int qfs_restore_confirm_trash(const QfsRollback *rollback, const CliStoreInfo *info);

@@ -32,9 +32,8 @@ static void add_entry(GArray *states, CliState at, const QfsTrashRow *entry) {
 /* Returns a new array of the States, oldest first. */
 static GArray *list_states(const CliHistory *history, const QfsDeleted *node) {
   GArray *states = g_array_new(FALSE, FALSE, sizeof(State));
-  json_t *snapshots = json_object_get(history->status, "snapshots");
-  for (guint i = 0; i < qfs_json_length(snapshots); i++) {
-    const CliState at = cli_state_of_snapshot(json_array_get(snapshots, i));
+  for (guint i = 0; i < history->info->snapshots->len; i++) {
+    const CliState at = cli_state_of_snapshot(cli_info_snapshot(history->info, i));
     g_array_append_vals(states, &(State){at, at.id, NULL}, 1);
   }
   const QfsTrashRow *entry;
