@@ -20,7 +20,7 @@ G_STATIC_ASSERT(1 + QFS_LIST_OTHERS_MAX + 1 <= ETCD_OPS_MAX);
 /* Returns TRUE if commits are arriving. etcd is then up, and a view that it has confirmed is worth a
  * round trip, because no later commit can make the reader start again. */
 static gboolean is_busy(const EtcdHost *host) {
-  const EtcdSlot *head = etcd_mirror_find(&host->mirror, etcd_mirror_head_key(&host->mirror));
+  const EtcdSlot *head = etcd_mirror_find(&host->mirror, ETCD_HEAD);
   return head != NULL && host->stepped_us - head->seen_us < BUSY_US;
 }
 

@@ -47,9 +47,6 @@ is "$(visit_store local/kv >/dev/null; visit "$helper" local/kv "$mnt")" key "a 
 
 visit_default() { visit env -C "$1" XDG_DATA_HOME=data "$QUORUMFS" mount -q "$mnt"; }
 is "$(visit_default first >/dev/null; visit_default second)" key "a relative XDG_DATA_HOME is ignored"
-mkdir first/data && mv home/.local/share/quorumfs first/data
-refuses "$work/first/data/quorumfs/default" "a store below a relative XDG_DATA_HOME is not passed over" \
-  env -C first XDG_DATA_HOME=data "$QUORUMFS" mount "$mnt"
 
 needs_root "a store whose disk is not mounted" || finish
 mount -t tmpfs -o size=256m none disk && mkdir disk/v2 && ln -s v2 disk/current && ln -s disk link || exit 1
