@@ -10,10 +10,10 @@ CliDaemon *cli_daemon_of(const CliStore *store, GError **error) {
   if (status == NULL)
     return NULL;
   const char *version, *build, *name, *engine;
-  json_int_t schema, pid, pid_namespace;
+  json_int_t schema = -1, pid, pid_namespace;
   int started_ro, encrypted = FALSE; /* Only a store in etcd has the member "encrypted". */
   json_error_t failure;
-  if (json_unpack_ex(status, &failure, 0, "{s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:b, s?b}",
+  if (json_unpack_ex(status, &failure, 0, "{s:s, s:s, s:s, s:s, s?I, s:I, s:I, s:b, s?b}",
                      "version", &version, "build", &build, "store", &name, "engine", &engine,
                      "schema", &schema, "pid", &pid, "pid_namespace", &pid_namespace, "started_ro",
                      &started_ro, "encrypted", &encrypted) != 0) {

@@ -40,7 +40,8 @@ names() { find . -mindepth 1 -printf '%p %y %n\n' | sort; }
 while read -ra arguments; do
   before=$(names)
   predicted=$(outcome --dry-run "${arguments[@]}")
-  is "$(outcome --dry-run "${arguments[@]}") $(names)" "$predicted $before" "a dry run of ${arguments[*]} changes nothing"
+  is "$(outcome --dry-run "${arguments[@]}") $(names)" "$predicted $before" \
+    "a dry run of ${arguments[*]} changes nothing"
   is "$predicted" "$(outcome "${arguments[@]}")" "and it agrees with the deletion"
 done <<END
 -t 25 gone
@@ -86,8 +87,8 @@ other() { limited 120 env LD_PRELOAD="$work/other.so" "$QUORUMFS" "$@"; }
 q snapshot create -q kept . || exit 1
 for line in "gc ." "gc --dry-run ." "gc --history ." "gc --history --dry-run ." "scrub ." "scrub --quick ." \
   "partition ." "partition . heal" "snapshot list ." "snapshot create new ." "snapshot delete kept ." "watch ." \
-  "nodes ." "nodes --json ." "nodes . 1 down" "config ." "config . sync=on" "log txn" "diff kept ." "undelete --list ." \
-  "restore --at kept txn" "put txn/reused x" "delete txn/reused"; do
+  "nodes ." "nodes --json ." "nodes . 1 down" "config ." "config . sync=on" "log txn" "diff kept ." \
+  "undelete --list ." "restore --at kept txn" "put txn/reused x" "delete txn/reused"; do
   read -ra words <<<"$line"
   fails_with 1 "different version of quorumfs" "'$line' refuses a daemon of another protocol" other "${words[@]}"
 done
