@@ -473,7 +473,9 @@ static gboolean parse_options(const CliMountRequest *flags, QfsOptions *options,
  * link is left for qfs_mountpoint_examine to refuse. */
 static char *resolve_mountpoint(const char *given) {
   g_autoptr(CliPath) resolved = cli_resolve(given, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
-  return resolved != NULL ? g_strdup(resolved->dangles ? given : resolved->absolute) : NULL;
+  if (resolved == NULL)
+    return NULL;
+  return g_strdup(resolved->dangles ? given : resolved->absolute);
 }
 
 void cli_warn_unsupported(const QfsOptions *options) {
