@@ -7,6 +7,7 @@
 #include "fs/control/scan_private.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -91,12 +92,20 @@ int scan_tree_check(const ScanSource *source, const QfsRecord *dir, gsize path_l
   return path_len >= QFS_PATH_MAX ? ENAMETOOLONG : 0;
 }
 
+gboolean scan_is_excluded(const ScanSource *source, const QfsRecord *entry) {
+  const char *pattern = source->patterns;
+  for (guint i = 0; i < source->n_patterns; i++, pattern += strlen(pattern) + 1)
+    if (fnmatch(pattern, qfs_key_name(entry->key), 0) == 0)
+      return TRUE;
+  return FALSE;
+}
+
 static gsize path_len_of(const Page *page, const QfsRecord *entry) {
   return page->path_len + (page->path_len > 0) + strlen(qfs_key_name(entry->key));
 }
 
 static gboolean is_walked(const ScanTree *tree, const Page *page, const QfsRecord *entry) {
-  return entry->kind == QFS_KIND_DIRECTORY &&
+  return entry->kind == QFS_KIND_DIRECTORY && !scan_is_excluded(tree->source, entry) &&
          scan_tree_check(tree->source, entry, path_len_of(page, entry)) == 0;
 }
 

@@ -238,6 +238,13 @@ static inline guint64 qfs_record_own_number(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_DIRECTORY ? record->attr.own_number : 0;
 }
 
+/* Returns the inode number that programs see, or 0 for a file without a number. */
+static inline guint64 qfs_record_ino(const QfsRecord *record) {
+  if (qfs_record_own_number(record) != 0)
+    return qfs_record_own_number(record);
+  return record->number == 0 && *record->key == '\0' ? QFS_ROOT_NUMBER : record->number;
+}
+
 /* Returns the number of bytes that a value occupies, which is its size minus its holes. The
  * result may be too high but is never too low. */
 static inline guint64 qfs_attr_stored(const QfsAttr *attr) {

@@ -6,7 +6,9 @@
 #include <limits.h>
 #include <linux/openat2.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 void cli_fd_close(CliFd fd) {
@@ -46,4 +48,10 @@ int cli_open_below(int top, const char *path, int flags) {
     path = slash + 1;
   }
   return open_strictly(top, path, flags);
+}
+
+dev_t cli_device_of(int fd) {
+  struct statx st = {0};
+  statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st);
+  return makedev(st.stx_dev_major, st.stx_dev_minor);
 }

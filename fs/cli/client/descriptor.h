@@ -5,6 +5,7 @@
 #pragma once
 
 #include <glib.h>
+#include <sys/types.h>
 
 /* A file descriptor that g_auto closes, or -1. Closing it preserves errno. */
 typedef int CliFd;
@@ -19,3 +20,5 @@ void cli_fd_replace(int *place, int fd);
 int cli_open_below(int top, const char *path, int flags);
 /* Like openat(2), but follows no symbolic link. Unlike cli_open_below, it crosses mounts. */
 int cli_open_without_links(int dir, const char *path, int flags);
+/* Returns the device of an open file, without asking its file system. */
+dev_t cli_device_of(int fd);

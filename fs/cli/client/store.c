@@ -12,7 +12,6 @@
 #include <pwd.h>
 #include <string.h>
 #include <sys/statvfs.h>
-#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -339,12 +338,6 @@ CliPath *cli_path_find(const char *path, CliPathFlags flags, GError **error) {
   return g_steal_pointer(&resolved);
 }
 
-static dev_t device_of(int fd) {
-  struct statx st = {0};
-  statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st);
-  return makedev(st.stx_dev_major, st.stx_dev_minor);
-}
-
 CliPath *cli_path_find_in(const CliStore *store, const char *path, CliPathFlags flags,
                           GError **error) {
   g_autoptr(CliPath) found = cli_path_resolve(path, flags, error);
@@ -355,7 +348,7 @@ CliPath *cli_path_find_in(const CliStore *store, const char *path, CliPathFlags 
       !cli_store_check_uncovered(store, found->key, error))
     return NULL;
   if (found->key != NULL &&
-      device_of(found->file >= 0 ? found->file : found->dir) == device_of(store->root))
+      cli_device_of(found->file >= 0 ? found->file : found->dir) == cli_device_of(store->root))
     return g_steal_pointer(&found);
   cli_set_failure(error, CLI_CODE_OUTSIDE, CLI_REASON_NONE, "%s leads out of the store at %s", path,
                   store->path);

@@ -92,7 +92,7 @@ static int open_state(CliDump *dump, const char *when) {
     return -1;
   g_free(history.path);
   history.path = g_strdup(dump->is_single ? dump->given->pdata[0] : "one of the paths");
-  if (cli_state_resolve(&history, when, CLI_SCOPE_SNAPSHOT, &state) != CLI_OK)
+  if (cli_state_resolve(&history, when, CLI_SCOPE_TREE, &state) != CLI_OK)
     return -1;
   dump->options.snapshot = state.id;
   const int top = cli_state_open(&history, &state);

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #define MEMORY_BYTES_MAX (4u << 20)
@@ -16,6 +17,7 @@
 static gsize memory_bytes;
 static int spool = -1;
 static guint64 spool_size;
+static gboolean is_secret;
 
 static gboolean spool_failed(GError **error) {
   const int number = errno;
@@ -25,7 +27,9 @@ static gboolean spool_failed(GError **error) {
 }
 
 static gboolean open_spool(void) {
-  if (spool < 0) {
+  if (spool < 0 && is_secret) {
+    spool = memfd_create("quorumfs-values", MFD_CLOEXEC);
+  } else if (spool < 0) {
     g_autofree char *path = g_build_filename(g_get_tmp_dir(), "quorumfs-XXXXXX", NULL);
     if ((spool = g_mkstemp_full(path, O_RDWR | O_CLOEXEC, 0600)) >= 0)
       g_unlink(path);
@@ -61,6 +65,22 @@ gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len) {
   return (start == NULL ||
           write_to_spool(g_bytes_get_data(start, NULL), g_bytes_get_size(start))) &&
          write_to_spool(data, len);
+}
+
+void cli_value_discard_last(CliValue *value) {
+  if (value->bytes != NULL) {
+    memory_bytes -= value->size;
+    g_bytes_unref(value->bytes);
+  } else if (value->size > 0) {
+    g_assert(value->offset + value->size == spool_size);
+    spool_size = value->offset;
+    lseek(spool, (off_t)spool_size, SEEK_SET);
+  }
+  *value = (CliValue){0};
+}
+
+void cli_values_stay_in_memory(void) {
+  is_secret = TRUE;
 }
 
 gboolean cli_value_read(gconstpointer source, guint64 offset, gsize max, GByteArray *out,

@@ -20,6 +20,10 @@ CliValue cli_value_of(GBytes *bytes);
 /* Adds `len` bytes to a value that began as {0}. No other value may grow between two calls for one value.
  * Returns FALSE after printing an error. */
 gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len);
+/* Gives up the value that has grown last, and resets it to {0}. */
+void cli_value_discard_last(CliValue *value);
+/* Keeps the later values off the disk, because they belong to an encrypted store. */
+void cli_values_stay_in_memory(void);
 /* The CliValueReader (client/change.h) of a CliValue. */
 gboolean cli_value_read(gconstpointer source, guint64 offset, gsize max, GByteArray *out,
                         GError **error);

@@ -328,7 +328,7 @@ def check_form(name, command, effect, prepare, arguments):
     prepare()
     seen = on_terminal(name, *arguments)
     check(
-        seen.endswith("\n") and not re.search(UTC_TIME, re.sub(r"before-restore-\S+", "", seen)),
+        seen.endswith("\n") and not re.search(UTC_TIME, re.sub(r"before-restore-\S+|apply --at \S+", "", seen)),
         f"{title} prints whole lines with local times on a terminal",
         seen,
     )

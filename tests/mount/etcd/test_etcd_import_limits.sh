@@ -17,8 +17,9 @@ keys 64 45000 | "$QUORUMFS" import -q "$work/a/large" && keys 64 3 | "$QUORUMFS"
 is "$? $("$QUORUMFS" undelete --list "$work/a/large" | grep -c overwritten)" "0 64" "the trash gets all old values"
 
 mkdir "$work/source" && for i in {0..63}; do random_bytes 8000 >"$work/source/k$i"; done
-fails_with 1 "etcd's --max-request-bytes" "apply --atomic names the limit" \
-  "$QUORUMFS" apply --atomic --from "$work/source" "$work/a/app"
+said=$("$QUORUMFS" apply --atomic --from "$work/source" "$work/a/app" 2>&1)
+is "$? $(grep -c "etcd's --max-request-bytes\|without --atomic" <<<"$said") $(wc -l <<<"$said")" "1 2 2" \
+  "apply --atomic names the limit, and a way out"
 has "$("$QUORUMFS" apply --from "$work/source" "$work/a/app")" "several steps" "otherwise apply says that it divides"
 passes "and stores all keys too" diff -r "$work/source" "$work/a/app"
 finish

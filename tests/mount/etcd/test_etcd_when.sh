@@ -5,15 +5,15 @@
 . "$top/tests/mount/history/when.sh"
 request_timeout_ms=30000
 table='form get      get-several get-tree    diff        restore     restore-tree undelete
-name      1           unsupported unsupported 1           1           1           unsupported
-time      1           unsupported unsupported 1           1           1           unsupported
-local     1           unsupported unsupported 1           1           1           unsupported
-gap       2           unsupported unsupported 2           2           2           unsupported
+name      1           1           1           1           1           1           unsupported
+time      1           1           1           1           1           1           unsupported
+local     1           1           1           1           1           1           unsupported
+gap       2           2           2           2           2           2           unsupported
 entry     2           usage       usage       usage       2           not-found   2
 previous  2           usage       usage       usage       2           not-found   2
 now       3           3           3           usage       3           3           failed
-age       3           unsupported unsupported 3           3           3           unsupported
-future    usage       unsupported unsupported usage       usage       usage       unsupported
+age       3           3           3           3           3           3           unsupported
+future    usage       usage       usage       usage       usage       usage       unsupported
 unknown   unsupported unsupported unsupported unsupported unsupported unsupported unsupported
 path      usage       usage       usage       usage       usage       usage       usage'
 mark() { readlink .quorumfs/at/-0s; }

@@ -8,7 +8,7 @@
 # - `diff` compares two states, and takes the last snapshot before a time even if the path has changed since. The
 #   other commands ask. Its first state cannot be `now`.
 # - `undelete` has nothing to restore from `now`.
-# - Over etcd, `undelete` and `get` of several keys read no revisions, and an unknown name is taken for a snapshot.
+# - Over etcd, `undelete` reads no revisions, and an unknown name is taken for a snapshot.
 . "$top/tests/mount/history/undo_offers.sh"
 
 # answer FILTER ARGUMENT...: prints what jq makes of the results of a command, or the code of its error.

@@ -10,11 +10,10 @@ $WITHOUT leaves out the steps that contain one of its words, as in WITHOUT='sess
 
 import os
 
-from harness import ETCD_OPTIONS, Trial, counts, search
-from pairs import calls, changes, circumstances, clones, invariants, known_faults, reads, undo
+from harness import ETCD_OPTIONS, Trial, search
+from pairs import calls, changes, circumstances, clones, invariants, reads, undo
 from pairs.steps import Draw, steps_of
 from pairs.world import World, program_for_all_users
-from verdict import Fault
 
 STEPS = steps_of(calls, changes, circumstances, clones, reads, undo)
 LENGTH = 24
@@ -63,14 +62,8 @@ class Pairs(Trial):
             return
         step, world = STEPS[name], self.world
         world.begin_step(f"{name} {arguments[0]}" if step.ways else name)
-        try:
-            step.perform(world, *arguments)
-            invariants.check(world)
-        except Fault as fault:
-            known = known_faults.find(world, fault)
-            if not known:
-                raise
-            counts.update([f"known: {known.description}"])
+        step.perform(world, *arguments)
+        invariants.check(world)
         world.end_step(arguments)
 
     def finish(self):

@@ -45,13 +45,14 @@ def may_copy(world, user, source, target):
     return True
 
 
-def reasons_to_refuse_apply(world, source, target):
-    """`source` and `target` are the trees below the two directories."""
+def reasons_to_refuse_apply(world, source, target, tree):
+    """`source` and `target` are the trees below the two directories, and `tree` is the one around the source."""
     return {
         "empty-source": all(file.expires for file in source.values()),
         "expiring-key": expiring(target),
         "wrong-type": expiring(target),
         "hard-link": any(file.inode in world.once_linked for file in target.values()),
+        "would-expose": bool({file.text for file in source.values() if file.kind == "file"} - public(tree)),
     }
 
 
@@ -95,7 +96,7 @@ def clone(world, way, source, target):
 
     reasons = {"later-deletion": way == "keep", "untrusted-link": has_foreign_link(world, user)}
     if way == "apply":
-        reasons |= reasons_to_refuse_apply(world, below(tree, source), below(tree, target))
+        reasons |= reasons_to_refuse_apply(world, below(tree, source), below(tree, target), tree)
     is_possible = may_copy(world, user, source, target)
     if not has_succeeded(world, result, reasons, is_possible, is_atomic=False) or not files(copy):
         return
@@ -106,7 +107,7 @@ def clone(world, way, source, target):
     elif way == "keep":
         ignored = superseded(world, copy)
     require_same(f"the tree after {world.label}", found, expected, (*CONTENT, "expires"), ignored)
-    require(replaces or public(found) <= public(expected), f"{world.label} publishes a value")
+    require(public(found) <= public(tree if replaces else expected), f"{world.label} publishes a value")
     if replaces:
         check_previous(world)
 

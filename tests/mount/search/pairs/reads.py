@@ -98,7 +98,7 @@ def read_past(world, way, number):
         check_view(world, mark)
     elif way == "before":
         check_before(world, mark)
-    elif way == "get" and not ETCD_OPTIONS:  # With many keys, --at needs the embedded engine.
+    elif way == "get":
         check_get(world, mark)
     elif way == "diff" and not mark.is_time:  # For a time, it takes the snapshot before.
         check_diff(world, mark)

@@ -58,9 +58,9 @@ def check_untouched_files(world, old):
             require(found[name].inode == file.inode, f"{world.label} replaces an untouched file", name)
 
 
-def check_restored_tree(world, way, old, top):
+def check_restored_tree(world, is_apply, old, top):
     now, found = world.before, world.tree()
-    if way == "apply":
+    if is_apply:
         fields = CONTENT
     else:
         fields = ATTRIBUTES if top else EXACT
@@ -85,21 +85,24 @@ def reasons_to_refuse_restore(world, mark, top):
     }
 
 
-@step("restore", "restore", "apply", arguments=lambda draw: [draw.mark(), draw.one("", draw.name())])
+@step("restore", "restore", "apply", "apply-view", arguments=lambda draw: [draw.mark(), draw.one("", draw.name())])
 def restore(world, way, number, top):
-    """Returns `top` to a mark. `apply` does that for the whole tree, from the mark's directory.
+    """Returns `top` to a mark. `apply` does that for the whole tree, with --at or from the mark's directory.
 
     The way "time", which only ends a history, is `restore` with a mark that is a time.
     """
     mark, now = world.mark(number, is_time=way == "time"), world.before
     if not mark or not mark.tree or not kind_of(mark.tree, top) or not is_direct(now, top):
         return
-    if way != "apply":
+    is_apply = way.startswith("apply")
+    if not is_apply:
         words = "restore", "--at", mark.at, world.top / top
         reasons = reasons_to_refuse_restore(world, mark, top)
     elif not top:
-        words = "apply", "--force", "--from", world.view_of(mark), world.top
-        reasons = reasons_to_refuse_apply(world, mark.tree, now)
+        source = ("--at", mark.at) if way == "apply" else ("--from", world.view_of(mark))
+        words = "apply", "--force", *source, world.top
+        reasons = reasons_to_refuse_apply(world, mark.tree, now, mark.tree)
+        reasons |= {"several-versions": mark.is_time, "no-version": mark.is_time}
     else:
         return
 
@@ -107,17 +110,16 @@ def restore(world, way, number, top):
     require_same("the tree after a dry run", world.tree(), now, EXACT)
     with world.hindered():
         result = world.run(*words)
-    if way != "apply":  # `apply` keeps the modes of existing keys.
-        require(public(world.tree()) <= public(now) | public(mark.tree), "restore publishes a value")
-    if not has_succeeded(world, result, reasons, is_atomic=way == "apply"):
+    require(public(world.tree()) <= public(now) | public(mark.tree), f"{world.label} publishes a value")
+    if not has_succeeded(world, result, reasons, is_atomic=is_apply):
         return
 
     done = result.json()
     for member in "added", "changed", "removed", "renamed":
         expect(f"the dry run of {world.label}", plan.get(member), done.get(member))
     require(not done.get("kept"), "restore succeeds without a permanent file", done.get("kept"))
-    check_restored_tree(world, way, mark.tree, top)
-    if way == "apply":
+    check_restored_tree(world, is_apply, mark.tree, top)
+    if is_apply:
         check_previous(world)
     if done.get("undo"):
         world.marks.insert(0, Mark(done["undo"], now))

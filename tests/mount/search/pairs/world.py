@@ -172,7 +172,8 @@ class World:
 
     def view_of(self, mark):
         """Returns the directory that shows `top` at the mark."""
-        folder = "at" if harness.ETCD_OPTIONS or mark.is_time else "snapshots"
+        is_automatic = mark.at[0].isdigit()
+        folder = "at" if harness.ETCD_OPTIONS or mark.is_time or is_automatic else "snapshots"
         return self.root / ".quorumfs" / folder / mark.at / "top"
 
     # ---- Commands ----
