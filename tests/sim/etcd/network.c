@@ -200,11 +200,25 @@ static void end(Sim *sim, gpointer data) {
   g_rc_box_release_full(message, message_clear);
 }
 
+static guint64 count_value_bytes(const EtcdReply *reply) {
+  guint64 bytes = 0;
+  for (guint i = 0; reply->ranges != NULL && i < reply->ranges->len; i++) {
+    const GArray *rows = reply->ranges->pdata[i];
+    for (guint j = 0; j < rows->len; j++) {
+      GBytes *value = g_array_index(rows, EtcdRow, j).value;
+      bytes += value != NULL ? g_bytes_get_size(value) : 0;
+    }
+  }
+  return bytes;
+}
+
 static void arrive(Sim *sim, gpointer data) {
   Message *message = data;
   World *world = message->host->world;
   server_expire(world->server, world->now_us);
   message->reply = serve(world, message);
+  message->host->largest_reply =
+      MAX(message->host->largest_reply, count_value_bytes(&message->reply));
   network_spread(world);
   g_rc_box_release_full(message, message_clear);
 }

@@ -1,4 +1,4 @@
-/* read_views.c - scenarios that list values in a read view while another host changes them. */
+/* read_views.c - scenarios that get and list values in a read view while another host changes them. */
 #include "operator.h"
 
 #include "tests/sim/scenarios/harness.h"
@@ -22,6 +22,21 @@ static QfsSnapshotsRequest open_for_get(Site *site, Host *host) {
 
 static guint64 open_view(Site *site, Host *host) {
   return open_for_get(site, host).id;
+}
+
+/* Frees the GET, and returns the size of its file or the negated status. */
+static gint64 submit_for_size(Site *site, Host *host, QfsRequest *request) {
+  const QfsStatus status = site_submit(site, host, request);
+  const gint64 size =
+      status == QFS_OK ? (gint64)g_bytes_get_size(request->record->tail) : -(gint64)status;
+  qfs_request_free(request);
+  return size;
+}
+
+static gint64 size_in(Site *site, Host *host, guint64 view, const char *key) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  request->snapshot = view;
+  return submit_for_size(site, host, request);
 }
 
 static QfsRequest *list_request(guint64 view, const char *after, guint limit) {
@@ -99,6 +114,95 @@ static void test_compaction_ends_view(void) {
   qfs_request_free(request);
 }
 
+/* ---- Gets that announce their later keys ---- */
+
+/* Gets the first of `keys` and announces the others, as a scan does. */
+static gint64 scan_size(Site *site, Host *host, guint64 view, char *const *keys) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, keys[0], NULL, NULL);
+  request->snapshot = view;
+  request->get.ahead = keys + 1;
+  return submit_for_size(site, host, request);
+}
+
+/* A reply has shown the reader a revision that its watch has not delivered. */
+static void test_lagging_mirror_is_not_used(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0), *reader = site_mount(site, &site->live, 0);
+  char *keys[] = {"a", NULL};
+  g_assert_cmpint(site_put(site, writer, "a", 1), ==, QFS_OK);
+  g_assert_cmpint(scan_size(site, reader, open_view(site, reader), keys), ==, 1);
+  reader->watch.func = NULL;
+  g_assert_cmpint(site_put(site, writer, "a", 2), ==, QFS_OK);
+  const guint64 view = open_view(site, writer);
+  etcd_mirror_confirm(&reader->product->mirror, site->live.now_us);
+  site_run(site, 10);
+  g_assert_cmpint(reader->product->mirror.applied, <, (gint64)view);
+  g_assert_cmpint(scan_size(site, reader, view, keys), ==, 2);
+}
+
+static void test_lost_hard_link_is_an_error(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0);
+  char *keys[] = {"a", "b", NULL};
+  g_assert_cmpint(site_put(site, writer, "a", 1), ==, QFS_OK);
+  QfsRequest *link = qfs_request_new(QFS_REQUEST_LINK, "a", NULL, NULL);
+  link->link.key2 = g_strdup("b");
+  g_assert_cmpint(site_submit(site, writer, link), ==, QFS_OK);
+  qfs_request_free(link);
+  g_assert_cmpint(scan_size(site, writer, open_view(site, writer), keys), ==, 1);
+
+  g_autoptr(QfsRecord) name = judge_record(&site->live, "a", site->live.server->revision);
+  g_autofree char *file = qfs_record_link_target(name);
+  g_autoptr(EtcdTxn) loss = etcd_txn_new();
+  etcd_delete(loss->then, etcd_file_key(ETCD_ENTRIES, file).text, NULL);
+  g_ptr_array_unref(server_txn(site->live.server, loss).ranges);
+  network_spread(&site->live);
+  Host *reader = site_mount(site, &site->live, 0);
+  const guint64 view = open_view(site, reader);
+  for (guint i = 0; keys[i] != NULL; i++)
+    g_assert_cmpint(scan_size(site, reader, view, keys + i), ==, -QFS_IO);
+}
+
+static guint count_permits(Site *site) {
+  site_run(site, 100);
+  g_autoptr(GArray) rows = server_rows(site->live.server, ETCD_READ_PERMITS, G_MAXINT64);
+  return rows->len;
+}
+
+static void test_view_takes_no_permit(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0);
+  char *keys[] = {"a", "b", "c", NULL};
+  for (guint i = 0; keys[i] != NULL; i++)
+    g_assert_cmpint(site_put(site, writer, keys[i], 1), ==, QFS_OK);
+  Host *reader = site_mount(site, &site->live, MOUNT_READ_PERMITS);
+  const guint64 view = open_view(site, reader);
+  for (guint i = 0; keys[i] != NULL; i++)
+    g_assert_cmpint(scan_size(site, reader, view, keys + i), ==, 1);
+  g_assert_cmpuint(count_permits(site), ==, 0);
+  for (guint i = 0; keys[i] != NULL; i++)
+    g_assert_cmpint(site_get(site, reader, keys[i]), ==, QFS_OK);
+  g_assert_cmpuint(count_permits(site), ==, 1);
+}
+
+/* A request fails unless its whole reply arrives in time, so no reply may take a slow link over a second. */
+static void test_replies_suit_a_slow_link(void) {
+  const guint64 bytes_per_second = 400000;
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0);
+  g_auto(GStrv) keys = g_new0(char *, FILES + 1);
+  for (guint i = 0; i < FILES; i++) {
+    keys[i] = name_of(i);
+    g_assert_cmpint(site_put(site, writer, keys[i], QFS_INLINE_MAX), ==, QFS_OK);
+  }
+  Host *reader = site_mount(site, &site->live, 0);
+  const guint64 view = open_view(site, reader);
+  for (guint i = 0; i < FILES; i++)
+    g_assert_cmpint(scan_size(site, reader, view, keys + i), ==, QFS_INLINE_MAX);
+  g_assert_cmpuint(reader->largest_reply, >, 2 * QFS_INLINE_MAX);
+  g_assert_cmpuint(reader->largest_reply, <, bytes_per_second);
+}
+
 /* ---- Views of the copy in memory ---- */
 
 static Host *mount_with_copy(Site *site) {
@@ -106,17 +210,6 @@ static Host *mount_with_copy(Site *site) {
   for (guint i = 0; host->product->mirror.copy.state != ETCD_COPY_WHOLE; i++, site_run(site, 1))
     g_assert_cmpuint(i, <, 10000);
   return host;
-}
-
-/* Returns the size of a file in a view, or the negated status. */
-static gint64 size_in(Site *site, Host *host, guint64 view, const char *key) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
-  request->snapshot = view;
-  const QfsStatus status = site_submit(site, host, request);
-  const gint64 size =
-      status == QFS_OK ? (gint64)g_bytes_get_size(request->record->tail) : -(gint64)status;
-  qfs_request_free(request);
-  return size;
 }
 
 static void test_copy_serves_an_outage(void) {
@@ -211,6 +304,10 @@ static void test_busy_store_is_confirmed(void) {
 }
 
 void read_views_add(void) {
+  harness_add("/etcd/read-views/lagging-mirror-is-not-used", test_lagging_mirror_is_not_used);
+  harness_add("/etcd/read-views/lost-hard-link-is-an-error", test_lost_hard_link_is_an_error);
+  harness_add("/etcd/read-views/view-takes-no-permit", test_view_takes_no_permit);
+  harness_add("/etcd/read-views/replies-suit-a-slow-link", test_replies_suit_a_slow_link);
   harness_add("/etcd/read-views/copy-serves-an-outage", test_copy_serves_an_outage);
   harness_add("/etcd/read-views/copy-mixes-no-revisions", test_copy_mixes_no_revisions);
   harness_add("/etcd/read-views/copy-expires-nothing", test_copy_expires_nothing);
