@@ -29,6 +29,14 @@ is "$(grep -c '^\[0' <<<"$single") $(wc -l <<<"$single")" "22 24" "two of the si
 is "$("$QUORUMFS" session "$mnt/ahead" <"$work/lines" | ranked)" "$single" \
   "lines that are sent ahead get the same replies and order of timestamps"
 is "$(tree "$mnt/ahead")" "$(tree "$mnt/single")" "they leave the same tree"
+# Prints the kind and the key of each change of a value below DIR.
+events() { awk -v dir="$1/" '$3 ~ /^(put|delete)$/ && sub("^" dir, "", $4) { print $3, $4 }' "$mnt/.quorumfs/events"; }
+has_all_events() { [ "$(events "$1" | wc -l)" -ge 16 ]; }
+within 60 has_all_events single && within 60 has_all_events ahead
+is "$? $(events ahead)" "0 $(events single)" "they give the same events in the same order"
+
+passes "gets that are sent ahead never go backwards while a directory is swapped" \
+  python3 "$top/tests/mount/commands/swapped_directory.py" "$QUORUMFS" "$mnt/swapped"
 
 # ---- A read view ----
 

@@ -49,6 +49,26 @@ is "$(for _ in {1..10}; do count_values; done | sort -u)" 1 \
 touch "$work/stop" && wait $switcher
 umount hidden
 
+# The first reply exceeds a pipe, so the session waits with an open store while the mount appears.
+mkdir -p app/sub && echo old | tee app/sub/{a,b} >/dev/null && head -c 2M /dev/zero | tr '\0' x >app/wide
+# statuses_after REQUEST MOUNT-ARGUMENT...: sends the request for two keys, each in the place of its %s.
+statuses_after() {
+  printf '%s\n' '{"get":"wide","recursive":true}' "${1/\%s/sub/a}" "${1/\%s/sub/b}" >"$work/lines"
+  "$QUORUMFS" session app <"$work/lines" | {
+    read -r -N 1 && mount "${@:2}" || exit
+    tail -n +2 | jq .status | xargs
+    umount "${@: -1}"
+  }
+}
+get='{"get":"%s"}' put='{"txn":[{"key":"%s","value":"new"}]}'
+for dir in app app/sub; do
+  is "$(statuses_after "$get" -t tmpfs none $dir)" "2 2" "a busy session reads no key beneath a new mount on $dir"
+  is "$(statuses_after "$put" -t tmpfs none $dir)" "2 2" "it changes no key there"
+  is "$(statuses_after "$put" --bind -o ro $dir $dir)" "2 2" "nor through a new read-only bind mount"
+done
+is "$(statuses_after "$get" --bind -o ro app/sub app/sub)" "0 0" "it reads through such a mount below DIR"
+is "$(cat app/sub/{a,b} | xargs)" "old old" "the session has changed no key"
+
 cd hidden/below && mount -t tmpfs none "$mnt/hidden" || exit 1
 fails_with 2 "mounted inside the store" "get refuses a working directory beneath a later mount" \
   "$QUORUMFS" get --json --recursive .

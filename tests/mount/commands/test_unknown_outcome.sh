@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: put and delete exit with 4 if the key may have changed, and with 1 only if it has not.
+# Goal: put, delete and session give the status 4 if a key may have changed, and 1 only if it has not.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
 mount_store || exit 1
@@ -33,6 +33,24 @@ is "$(cat "$key")" old "the key is then unchanged"
 put_around QFS_PAUSES_AFTER_WRITE kill_daemon
 is $? 4 "it exits with 4 if the commit gets no answer"
 has "$(<"$work/said")" "the outcome is unknown" "and says so"
+
+# The session refuses the first line, which has made it read the others, and joins the next three. When it continues,
+# the store is back and would accept them again.
+mount_store || exit 1
+jq -nc '{}, ("a", "b", "c" | {txn: [{key: ., value: "joined"}]}), {get: "a"}' >"$work/lines"
+env LD_PRELOAD="$(dirname "$QUORUMFS")/tests/lib/stepfault.so" QFS_PAUSES_AFTER_WRITE=1 \
+  "$QUORUMFS" session "$mnt" <"$work/lines" >"$work/replies" &
+session=$!
+within 60 is_stopped $session || exit 1
+kill_daemon
+mount_store || exit 1
+echo later | tee "$mnt"/{a,b,c} >/dev/null
+continues_to_end() { ! kill -CONT $session || dead $session; }
+within 60 continues_to_end
+is "$(jq .status "$work/replies" | xargs)" "2 4 4 4 0" \
+  "each line that a session has joined gets the status 4, and the next line is served"
+is "$(cat "$mnt"/{a,b,c} | xargs)" "later later later" "none of these lines is repeated"
+unmount_store
 
 has_nodes "a put that times out" || finish
 cut_links() { for node in "$mnt"/.quorumfs/nodes/*; do echo 1 >"$node/drop"; done; }
