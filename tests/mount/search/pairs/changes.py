@@ -6,7 +6,7 @@ import os
 from pairs import plain
 from pairs.invariants import changed_names
 from pairs.refusals import has_foreign_link, has_succeeded
-from pairs.steps import step
+from pairs.steps import NAMES, step
 from pairs.trees import PLAIN, TIMESTAMP, describe, files, kind_of, overlap, parents, require_same
 from pairs.world import acting_as
 from verdict import outcome, require
@@ -78,6 +78,10 @@ def check_tombstone(world, key, timestamp):
     require(not os.path.lexists(world.top / key), f"an older put undoes {world.label}", key)
 
 
+def places_of(top, keys):
+    return [os.path.relpath(os.path.realpath(top / key), top) for key in keys]
+
+
 def draw_arguments(draw):
     first, second = draw.two_names("file")
     second = draw.one(second, second, "g/h/a")  # Its parents are usually missing.
@@ -94,7 +98,7 @@ def change(world, way, option, timing, *keys):
         result = send(world, way, lines)
 
     top = world.new_plain()
-    places = [os.path.relpath(os.path.realpath(top / key), top) for key in keys]
+    places = places_of(top, keys)
     keys_overlap = len(keys) > 1 and (overlap(*keys) or overlap(*places))
     with acting_as(world.user):
         errors = [error for line in lines if (error := outcome(plain.change, top, line))]
@@ -114,3 +118,39 @@ def change(world, way, option, timing, *keys):
         if timestamp:
             for key in keys:
                 check_tombstone(world, key, timestamp)
+
+
+def draw_ahead(draw):
+    """A session joins lines only while their keys ascend within one directory, so most draws have such keys."""
+    first, other = draw.two_names("file")
+    siblings = [name for name in NAMES if os.path.dirname(name) == os.path.dirname(first)]
+    run = sorted({first, *draw.chance.sample(siblings, min(3, len(siblings)))})
+    return draw.one(*OPTIONS, "value"), *draw.one(run, run, [*run, other], [other, *run], run[::-1])
+
+
+def replay(world, lines):
+    """Returns a plain directory in which the lines have run, and the error of each."""
+    top = world.new_plain()
+    with acting_as(world.user):
+        return top, [outcome(plain.change, top, line) for line in lines]
+
+
+@step(arguments=draw_ahead)
+def change_ahead(world, option, *keys):
+    """Each line that is sent ahead to a session succeeds or fails by itself, in its turn."""
+    lines = [new_line(world, key, option, None) for key in keys]
+    with world.hindered():
+        results = world.send_ahead([{"txn": [line]} for line in lines], world.user)
+
+    applied = []
+    for line, result in zip(lines, results):
+        world.result = result
+        top, errors = replay(world, [*applied, line])
+        reasons = reasons_to_refuse(world, "session", [line], places_of(top, [line["key"]]))
+        if has_succeeded(world, result, reasons, is_possible=not errors[-1], is_atomic=False):
+            require(option == "delete" or not errors[-1], f"{world.label} does what a system call refuses", errors)
+            applied.append(line)
+    if not world.mounted_on:
+        top, _ = replay(world, applied)
+        # A tombstone may lack its parents, and a refused line may have created some.
+        require_same(f"the tree after {world.label}", files(world.tree()), files(describe(top)), PLAIN)

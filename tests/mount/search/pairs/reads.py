@@ -6,7 +6,7 @@ import os
 
 from harness import ETCD_OPTIONS
 from pairs.refusals import has_succeeded
-from pairs.steps import step
+from pairs.steps import NAMES, step
 from pairs.trees import ATTRIBUTES, CONTENT, EXACT, File, Text, describe, require_same
 from pairs.world import acting_as, mounted
 from verdict import expect, require
@@ -51,6 +51,31 @@ def read(world, way):
     require(not leaked, f"{world.label} shows a value without permission", leaked)
     if has_succeeded(world, result, is_possible=not hidden):
         require_same(world.label, found, world.before, LISTED)
+
+
+def read_plainly(world, name):
+    """Returns the value that system calls give to the user, None for an absent name, or else their error."""
+    try:
+        with acting_as(world.user):
+            return Text((world.top / name).read_text())
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        return error
+
+
+@step()
+def read_ahead(world):
+    """Sends a get for each name ahead. One that fails makes the session run all singly, so the first round has none."""
+    expected = {name: read_plainly(world, name) for name in NAMES}
+    readable = [name for name in NAMES if not isinstance(expected[name], OSError)]
+    for names in readable, NAMES:
+        for name, result in zip(names, world.send_ahead([{"get": name} for name in names], world.user)):
+            world.result = result
+            if has_succeeded(world, result, is_possible=name in readable):
+                require(name in readable, f"{world.label} reads what a system call refuses", name)
+                found = [(entry["key"], entry.get("value")) for entry in result.json()["entries"]]
+                expect(f"a reply of {world.label}", found, [(name, expected[name])])
 
 
 def check_get(world, mark):

@@ -14,7 +14,7 @@ import harness
 from pairs import plain
 from pairs.steps import NAMES
 from pairs.trees import Text, agree, describe, hard_linked, kind_of, part
-from verdict import require
+from verdict import expect, require
 
 ROOT, SECOND_USER = 0, 7001  # Each has a group of the same number.
 HANG_SECONDS, NEVER_SECONDS = 120, 30
@@ -194,11 +194,21 @@ class World:
 
     def ask_session(self, request, user):
         """Returns the reply to one request as a Result."""
-        ended = self.run_program(self.program, "session", self.top, given=json.dumps(request), user=user)
-        require(ended.status == 0, f"{self.label} ends early", ended.errors)
-        reply = ended.json()
-        self.result = Result(reply["status"], ended.output, without_warnings(reply.get("errors", [])))
+        (self.result,) = self.send_ahead([request], user)
         return self.result
+
+    def send_ahead(self, requests, user):
+        """Sends all requests to one session without waiting for a reply, and returns a Result for each."""
+        given = "".join(json.dumps(request | {"id": number}) + "\n" for number, request in enumerate(requests))
+        ended = self.run_program(self.program, "session", self.top, given=given, user=user)
+        require(ended.status == 0, f"{self.label} ends early", ended.errors)
+        lines = ended.output.splitlines()
+        replies = list(map(json.loads, lines))
+        expect(f"the replies of {self.label}", [reply["id"] for reply in replies], list(range(len(requests))))
+        return [
+            Result(reply["status"], line, without_warnings(reply.get("errors", [])))
+            for line, reply in zip(lines, replies)
+        ]
 
     @contextlib.contextmanager
     def hindered(self):
