@@ -10,7 +10,7 @@ directory, with these variables and those that it is given:
     $TARGET   the mount point of a second store, after mount_target()
     $REDIS    redis-cli with the address of the server
     $ETCDCTL  etcdctl with the address of the server
-    $GRPC     the program of measure.c with the address of etcd
+    $GRPC     the program of measure.c with the address of etcd; $GRPC_BATCH works on 64 keys at a time
 """
 
 import base64
@@ -104,6 +104,22 @@ class Side:
         if process.returncode != 0:
             raise Failed(f"{script}: exit status {process.returncode}: {errors.decode(errors='replace')[-300:]}")
 
+    def converse(self, command: str, requests: str, replies: str) -> None:
+        """Sends each line of the file `requests` to a command, and adds its reply to the file `replies` before the
+        next one. The processor time of this loop is not measured."""
+        with (
+            open(self.home / "log", "ab") as log,
+            open(self.home / replies, "wb") as out,
+            self._spawn("exec " + command, log.fileno(), subprocess.PIPE) as process,
+        ):
+            assert process.stdin and process.stdout
+            for line in (self.home / requests).read_bytes().splitlines(keepends=True):
+                process.stdin.write(line)
+                process.stdin.flush()
+                out.write(process.stdout.readline())
+        if process.returncode != 0:
+            raise Failed(f"{command}: exit status {process.returncode}: {(self.home / 'log').read_text()[-300:]}")
+
     def serve(self, command: str) -> subprocess.Popen[bytes]:
         """Starts a command that runs until close(). Its processor time counts towards the measurement."""
         with open(self.home / "log", "ab") as log:
@@ -144,13 +160,13 @@ class Side:
         self.stop()
         subprocess.run(["find", self.home, "-xdev", "-type", "f", "-size", "+256k", "-delete"], check=True)
 
-    def _spawn(self, script: str, errors: int) -> subprocess.Popen[bytes]:
+    def _spawn(self, script: str, errors: int, streams: int = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
             ["sh", "-euc", script],
             cwd=self.home,
             env=self.environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
+            stdin=streams,
+            stdout=streams,
             stderr=errors,
             start_new_session=True,
         )
@@ -227,6 +243,7 @@ class Etcd(Side):
         self.start_helper(member)
         self.environment.update(ETCDCTL_API="3", ETCDCTL="etcdctl --command-timeout 10m --endpoints " + member.urls[0])
         self.environment["GRPC"] = f"{self.environment['MEASURE']} grpc:{member.urls[0]}"
+        self.environment["GRPC_BATCH"] = f"{self.environment['MEASURE']} grpc-batch:{member.urls[0]}"
         for directory in self.root.glob("t/*"):
             pairs = [(bytes(path.relative_to(self.root)), path.read_bytes()) for path in directory.iterdir()]
             puts = [{"key": base64.b64encode(k).decode(), "value": base64.b64encode(v).decode()} for k, v in pairs]

@@ -19,13 +19,21 @@ from pathlib import Path
 
 import peers
 import report
+from feature_batches import BATCHES
 from feature_cost import Cost, cost_of
 from feature_report import BEFORE, OURS, Result, print_results
-from feature_rows import DISCARD_HISTORY, GROUPS, Rival, Row
+from feature_rows import BULK_COMMANDS, DISCARD_HISTORY, LARGE_FILES, QUICK_COMMANDS, SMALL_FILES, Rival, Row
 from feature_sides import Embedded, Failed, OverEtcd, Passthrough, Side
 from measuring import turns
 
 TOP = Path(__file__).resolve().parents[2]
+GROUPS = {
+    "small": SMALL_FILES,
+    "large": LARGE_FILES,
+    "commands": QUICK_COMMANDS,
+    "bulk": BULK_COMMANDS,
+    "batches": BATCHES,
+}
 FACTORS = {"usual": 1, "tenfold": 10}
 MIN_SIZE = 20
 SPARE_DESCRIPTORS = 1000

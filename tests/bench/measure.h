@@ -40,6 +40,8 @@ extern const Target target_file;
 extern const Target target_sqlite;
 extern const Target target_engine;
 extern const Target target_grpc; /* The gRPC target supports only `put` and `get`. */
+/* Like target_grpc, but each key stands for 64 keys of etcd, which one transaction puts or gets. */
+extern const Target target_grpc_batch;
 #ifdef HAVE_HIREDIS
 extern const Target target_redis;
 #endif
