@@ -6,21 +6,21 @@
 #include <string.h>
 
 #define FIXED_BYTES offsetof(QfsStoreInfo, snapshots)
-/* The fixed members, the snapshots, the lost names, and the four members of `waits_for`. */
-#define TYPE "(ayayaaymaymaymaymay)"
-#define FORMAT "(@ay@ay^aaym^aym^aym^aym^ay)"
+/* The fixed members, the snapshots, the lost names, the directories, and the four members of `waits_for`. */
+#define TYPE "(ayayaayaaymaymaymaymay)"
+#define FORMAT "(@ay@ay^aay^aaym^aym^aym^aym^ay)"
 
 static GVariant *bytes_variant(gconstpointer bytes, gsize len) {
   return g_variant_new_fixed_array(G_VARIANT_TYPE_BYTE, bytes, len, 1);
 }
 
 GBytes *qfs_store_info_encode(const QfsStoreInfo *info) {
-  g_assert(info->snapshots != NULL && info->lost_names != NULL);
+  g_assert(info->snapshots != NULL && info->lost_names != NULL && info->node_dirs != NULL);
   GVariant *snapshots =
       bytes_variant(info->snapshots->data, info->snapshots->len * sizeof(QfsSnapshotInfo));
   g_autoptr(GVariant) all = g_variant_ref_sink(g_variant_new(
-      FORMAT, bytes_variant(info, FIXED_BYTES), snapshots, info->lost_names, info->waits_for.store,
-      info->waits_for.gc, info->waits_for.history, info->waits_for.scrub));
+      FORMAT, bytes_variant(info, FIXED_BYTES), snapshots, info->lost_names, info->node_dirs,
+      info->waits_for.store, info->waits_for.gc, info->waits_for.history, info->waits_for.scrub));
   return g_variant_get_data_as_bytes(all);
 }
 
@@ -29,8 +29,9 @@ QfsStoreInfo *qfs_store_info_decode(GBytes *bytes) {
       g_variant_ref_sink(g_variant_new_from_bytes(G_VARIANT_TYPE(TYPE), bytes, FALSE));
   g_autoptr(QfsStoreInfo) info = g_new0(QfsStoreInfo, 1);
   g_autoptr(GVariant) fixed = NULL, snapshots = NULL;
-  g_variant_get(all, FORMAT, &fixed, &snapshots, &info->lost_names, &info->waits_for.store,
-                &info->waits_for.gc, &info->waits_for.history, &info->waits_for.scrub);
+  g_variant_get(all, FORMAT, &fixed, &snapshots, &info->lost_names, &info->node_dirs,
+                &info->waits_for.store, &info->waits_for.gc, &info->waits_for.history,
+                &info->waits_for.scrub);
   const gsize snapshots_bytes = g_variant_get_size(snapshots);
   if (g_variant_get_size(fixed) != FIXED_BYTES || snapshots_bytes % sizeof(QfsSnapshotInfo) != 0)
     return NULL;
@@ -49,6 +50,7 @@ void qfs_store_info_free(QfsStoreInfo *info) {
     return;
   g_clear_pointer(&info->snapshots, g_array_unref);
   g_strfreev(info->lost_names);
+  g_strfreev(info->node_dirs);
   g_free(info->waits_for.store);
   g_free(info->waits_for.gc);
   g_free(info->waits_for.history);

@@ -1,11 +1,14 @@
 /* format.c - builds and parses the value of the format key, and the list of legacy witnesses. */
 #include "cluster/etcd/protocol/format.h"
+#include "cluster/engine.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/protocol/schema.h"
 
 #include <string.h>
 
 #define PROGRAM "quorumfs "
+#define MOVED PROGRAM "moved "
+#define TO " to "
 
 char *etcd_format_text(const char *identity) {
   return g_strdup_printf(PROGRAM "%u %s", ETCD_FORMAT, identity);
@@ -26,14 +29,40 @@ guint etcd_format_parse(const char *text, const char **out_identity) {
   return (guint)format;
 }
 
+char *etcd_format_retired_text(const char *identity, const char *successor) {
+  return g_strconcat(MOVED, identity, TO, successor, NULL);
+}
+
+gboolean etcd_format_is_retired(GBytes *value) {
+  gsize size;
+  const char *text = g_bytes_get_data(value, &size);
+  return size > strlen(MOVED) && memcmp(text, MOVED, strlen(MOVED)) == 0;
+}
+
+char *etcd_format_revive(const char *text, const char **out_successor) {
+  const char *to =
+      text != NULL && g_str_has_prefix(text, MOVED) ? strstr(text + strlen(MOVED), TO) : NULL;
+  if (to == NULL)
+    return NULL;
+  const char *start = text + strlen(MOVED);
+  g_autofree char *identity = g_strndup(start, (gsize)(to - start));
+  *out_successor = to + strlen(TO);
+  return etcd_format_text(identity);
+}
+
 char *etcd_format_explain_conversion(const char *opened, GBytes *found) {
   if (found == NULL || g_bytes_get_size(found) == 0)
     return NULL;
   g_autofree char *text = g_strndup(g_bytes_get_data(found, NULL), g_bytes_get_size(found));
-  const char *identity = NULL, *found_identity = NULL;
+  const char *identity = NULL, *found_identity = NULL, *successor = NULL;
+  g_autofree char *revived = etcd_format_revive(text, &successor);
   const guint format = etcd_format_parse(opened, &identity);
-  const guint found_format = etcd_format_parse(text, &found_identity);
-  if (found_format <= format || g_strcmp0(identity, found_identity) != 0)
+  const guint found_format = etcd_format_parse(revived != NULL ? revived : text, &found_identity);
+  if (g_strcmp0(identity, found_identity) != 0)
+    return NULL;
+  if (revived != NULL)
+    return g_strconcat(QFS_MOVED_TO, successor, NULL);
+  if (found_format <= format)
     return NULL;
   return g_strdup_printf("the store was converted from format %u to format %u while this host had "
                          "no session; unmount the store%s and mount it again",

@@ -239,7 +239,9 @@ static gboolean start(Runtime *runtime, GError **error) {
     g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, failure->message);
     return FALSE;
   }
-  return etcd_open_store(runtime->network, &runtime->store, error) && join_store(runtime, error);
+  if (!etcd_open_store(runtime->network, &runtime->store, error))
+    return FALSE;
+  return runtime->engine.config.etcd.retirement != NULL || join_store(runtime, error);
 }
 
 static gboolean is_sending(const Network *network) {

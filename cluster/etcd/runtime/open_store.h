@@ -6,7 +6,7 @@
  * - The key ETCD_OWNER identifies the etcd cluster that the store belongs to (protocol/owner.h).
  * - The key "bucket" holds an ID. The first mount with the s3= option creates it.
  * - The object FOLDER/marker-ID identifies the store's bucket, whichever URL is used to reach
- *   it.
+ *   it. A store adopts no folder that has the marker of another.
  *
  * The store's blobs are under FOLDER/UUID/ in the bucket.
  *
@@ -33,7 +33,7 @@ typedef struct {
  * sentence "this etcd seems to be a restored copy, because". Returns FALSE. */
 gboolean etcd_refuse_copy(GError **error, const char *evidence);
 
-/* Opens, creates or takes over the store, and fills in *out. Returns FALSE with a one-line error
+/* Opens, creates, takes over or retires the store, and fills in *out. Returns FALSE with a one-line error
  * on failure. The endpoints, login, key, permissions and bucket are checked before anything is written
  * to etcd, except for a known bucket that does not answer (Network.unchecked_marker).
  * While it waits, this function runs the main loop, which must call network_tick

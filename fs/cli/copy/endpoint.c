@@ -51,6 +51,8 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
   const gboolean is_parsed = qfs_options_add(options, list, &error);
   if (is_parsed && !endpoint->is_target && !check_source_options(options))
     return CLI_USAGE;
+  endpoint->nodes = options->engine.nodes;
+  endpoint->replicas = options->engine.replicas;
   if (!is_parsed || !qfs_options_finish(options, &error)) {
     cli_fail(CLI_CODE_USAGE, "copy: %s", error->message);
     return CLI_USAGE;
@@ -65,6 +67,7 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
   endpoint->is_encrypted = options->engine.etcd.encryption_key_file != NULL;
   endpoint->store = g_strdup(options->engine.store);
   endpoint->options = g_strconcat(limits, ",", list, NULL);
+  endpoint->parsed = g_steal_pointer(&options);
   return CLI_OK;
 }
 
@@ -91,6 +94,12 @@ static int examine_mount(CopyEndpoint *endpoint, CliPath *resolved, const char *
   return CLI_OK;
 }
 
+static gboolean is_retired(const char *dir) {
+  g_autofree char *successor = NULL;
+  qfs_store_check_not_moved(dir, &successor, NULL);
+  return successor != NULL;
+}
+
 int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
   guint nodes, replicas;
   if (g_regex_match_simple("^[\\w,]+=", argument, G_REGEX_RAW, 0))
@@ -107,7 +116,8 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
   g_autoptr(QfsMount) mount = cli_mount_of(resolved->absolute);
   if (mount != NULL)
     return examine_mount(endpoint, resolved, argument);
-  if (qfs_store_probe(resolved->absolute, NULL, &nodes, &replicas))
+  if (qfs_store_probe(resolved->absolute, NULL, &nodes, &replicas) ||
+      is_retired(resolved->absolute))
     return examine_options(endpoint, option);
   /* The path may be a mount point on which nothing is mounted at present. A store is therefore
    * created there only if the user asks for that with store=DIR. */
@@ -119,15 +129,29 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
 }
 
 /* A store whose store.conf cannot be read at the moment must keep its settings too. */
-static gboolean may_be_store(const char *dir) {
+gboolean copy_endpoint_may_exist(const CopyEndpoint *endpoint) {
+  const char *dir = endpoint->store;
   guint nodes, replicas;
   g_autofree char *conf = g_build_filename(dir, "store.conf", NULL);
   return qfs_presence(conf, NULL) != QFS_ABSENT || qfs_store_probe(dir, NULL, &nodes, &replicas);
 }
 
+/* Returns the options for the source's numbers of nodes and replicas, as far as the target's own allow them. */
+static char *inherit_counts(const CopyEndpoint *target, const CliStoreInfo *source) {
+  if (source->is_multihost)
+    return g_strdup("");
+  guint nodes = MAX(source->embedded.nodes, target->replicas);
+  for (guint i = nodes; i < QFS_NODES_MAX; i++)
+    if (target->parsed->engine.node_dirs[i] != NULL)
+      nodes = i + 1;
+  if (target->nodes != 0 && target->nodes < source->embedded.replicas)
+    return g_strdup("");
+  return g_strdup_printf(",nodes=%u,replicas=%u", nodes, source->embedded.replicas);
+}
+
 void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
   const gboolean is_etcd = target->store == NULL;
-  if (target->options == NULL || (!is_etcd && may_be_store(target->store)))
+  if (target->options == NULL || (!is_etcd && copy_endpoint_may_exist(target)))
     return;
   g_autoptr(CliStoreInfo) info = cli_info_read(source->mounted, NULL);
   if (info == NULL)
@@ -137,21 +161,20 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
     settings.is_set[i] &=
         settings.value[i] != qfs_setting_table[i].default_value && qfs_setting_applies(i, is_etcd);
   if (is_etcd) {
-    /* These two describe the source's cluster. */
-    settings.is_set[QFS_SETTING_COMPACT] = settings.is_set[QFS_SETTING_ETCD_QUOTA] = FALSE;
-    /* A bucket has lengthened this one, and does so again if the target has one. */
-    if (info->is_multihost && info->etcd.has_bucket)
+    /* The source's bucket has lengthened this one. */
+    if (info->etcd.has_bucket && target->parsed->engine.etcd.s3_url == NULL)
       settings.is_set[QFS_SETTING_GC_DELAY] = FALSE;
     target->inherited = settings;
     return;
   }
-  g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
+  g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options,
+                  *counts = inherit_counts(target, info);
   /* Programs that delete unused files rely on the access times of a store that keeps them. */
   struct statvfs st;
   const gboolean has_atimes =
       (!info->is_multihost && info->embedded.keeps_atimes) ||
       (fstatvfs(source->mounted->root, &st) == 0 && (st.f_flag & ST_NOATIME) == 0);
-  target->options = g_strconcat(inherited, has_atimes ? ",relatime," : ",", given, NULL);
+  target->options = g_strconcat(inherited, counts, has_atimes ? ",relatime," : ",", given, NULL);
 }
 
 /* Returns the allocated options with which the store is mounted. A dry run must neither change nor
@@ -187,13 +210,19 @@ int copy_endpoint_mount(CopyEndpoint *endpoint) {
   return endpoint->mounted != NULL ? CLI_OK : CLI_FAILED;
 }
 
-void copy_endpoint_clear(CopyEndpoint *endpoint) {
-  cli_store_free(endpoint->mounted);
+void copy_endpoint_unmount(CopyEndpoint *endpoint) {
+  g_clear_pointer(&endpoint->mounted, cli_store_free);
   if (endpoint->daemon > 0) {
     kill(endpoint->daemon, SIGTERM);
     waitpid(endpoint->daemon, NULL, 0);
   }
+  endpoint->daemon = 0;
+}
+
+void copy_endpoint_clear(CopyEndpoint *endpoint) {
+  copy_endpoint_unmount(endpoint);
   qfs_ephemeral_remove(endpoint->temporary);
+  g_clear_pointer(&endpoint->parsed, qfs_options_free);
   g_free(endpoint->options);
   g_free(endpoint->store);
   g_free(endpoint->temporary);

@@ -117,6 +117,12 @@ static gboolean may_be_there(const QfsOptions *options, const char *name) {
  * its replicas. */
 static gboolean check_new(QfsOptions *options) {
   const char *store = options->engine.store;
+  g_autoptr(GError) error = NULL;
+  /* A retired store may have lost its nodes, and must not be taken for a place to create one. */
+  if (!qfs_store_check_not_moved(store, NULL, &error)) {
+    cli_error("%s", error->message);
+    return FALSE;
+  }
   g_autofree char *conf = g_build_filename(store, "store.conf", NULL);
   struct stat st;
   gboolean is_there = lstat(conf, &st) == 0;
@@ -461,6 +467,7 @@ static gboolean parse_options(const CliMountRequest *flags, QfsOptions *options,
   /* The engine saves these with a new store, whereas an existing one is offered only the options. */
   if (options->is_etcd) {
     options->engine.settings = flags->initial;
+    options->engine.etcd.inherits_compact = !options->settings.is_set[QFS_SETTING_COMPACT];
     qfs_settings_merge(&options->engine.settings, &options->settings);
   }
   if (options->engine.store != NULL &&

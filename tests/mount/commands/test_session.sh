@@ -48,7 +48,8 @@ done
 
 renewal=$(ask '{"txn":[{"key":"t","value":"v","ttl":"1h"}]}' >/dev/null && ask '{"get":"t"}' '.entries[0].ttl = "9h"')
 is "$(ask "$(jq -c '{txn: .entries}' <<<"$renewal")" .status)" 0 "an entry that was read can get a new time to live"
-is "$(ask '{"get":"t"}' '.entries[0].expires | sub("[.].*"; "Z") | fromdate > now + 7200')" true "that replaces its deadline"
+is "$(ask '{"get":"t"}' '.entries[0].expires | sub("[.].*"; "Z") | fromdate > now + 7200')" true \
+  "that replaces its deadline"
 # The input is empty for a while, and the reply exceeds a pipe.
 head -c 1M /dev/zero | tr '\0' x >"$mnt/app/wide"
 is "$(python3 -c 'import os, subprocess, sys

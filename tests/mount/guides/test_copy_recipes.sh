@@ -37,10 +37,10 @@ for file in small large sparse; do
   is "$(fails_at_read "$snapshot/$file" "$(backup_with restic)")" failed "restic fails at a $file file"
 done
 
-mkdir ~/kv-moved
+mkdir -p ~/kv-moved/node-1
 bash -c "quorumfs() { jq -n '{store: (env.HOME + \"/kv-moved\")}' && [ \$1 != copy ]; }
   $(recipe "Remove a secret permanently" | sed -n '/^store=/,$p')" >/dev/null
-is "$? $(ls -d ~/kv-moved)" "1 $HOME/kv-moved" "the removal of a secret keeps the old store if the copy fails"
+is "$? $(ls ~/kv-moved)" "1 node-1" "the removal of a secret keeps the old store if the copy fails"
 
 unmount_store
 largest=$(find "$store" -name replica.db-data -printf '%s %p\n' | sort -n | tail -1)

@@ -48,7 +48,7 @@ def may_copy(world, user, source, target):
 def reasons_to_refuse_apply(world, source, target, tree):
     """`source` and `target` are the trees below the two directories, and `tree` is the one around the source."""
     return {
-        "empty-source": all(file.expires for file in source.values()),
+        "empty-source": all(file.expires for file in source.values()) or world.mounted_on,
         "expiring-key": expiring(target),
         "wrong-type": expiring(target),
         "hard-link": any(file.inode in world.once_linked for file in target.values()),
