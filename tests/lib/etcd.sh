@@ -221,6 +221,8 @@ start_s3() {
   diag "the S3 server did not start (tests/run.sh installs what it needs): $(tail -5 "$etcd_dir/s3.log")"
   return 1
 }
+# own_place PREFIX: prints the options for a further store, which needs its own folder if there is a bucket.
+own_place() { echo "prefix=$1${s3_options:+,s3=s3+$s3_url/of${1//\//-}}"; }
 s3_listens_or_ended() { listens 23799 || has_ended "$(server_pid s3)"; }
 kill_s3() { kill_server s3; }
 

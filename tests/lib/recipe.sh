@@ -8,7 +8,8 @@ recipe() {
   awk -v wanted="$1" '
     /^```/ { code = !code; next }
     !code && sub(/^#+ /, "") { within = $0 == wanted }
-    code && within' "$top/fs/doc/${guide:-scripting.md}"
+    code && within { print; found = 1 }
+    END { exit !found }' "$top/fs/doc/${guide:-scripting.md}" || echo "echo 'no such recipe' >&2; exit 1"
 }
 
 # with_unreadable PATH COMMAND...: runs the command and its descendants so that each read of that file fails.

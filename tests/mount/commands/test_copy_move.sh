@@ -48,6 +48,7 @@ fails_with 2 "nodeI=" "a node on another disk does not silently join the others"
   quorumfs copy --move spread store=joined
 has "$(quorumfs copy --move spread store=joined,nodes=3 2>&1)" " $work/disk " "the command that erases names that node"
 
+export top work
 follow() { HOME=$work bash -ec "$(guide=operations.md recipe "$1")"; }
 mnt=$work/kv create guide && follow "Copy a store" &>/dev/null && echo later >kv/key
 passes "the guide's recipe follows a plain copy" follow "Replace a store with its copy"

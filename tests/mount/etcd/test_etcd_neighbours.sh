@@ -4,7 +4,10 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd single && start_s3 || exit 1
-options() { echo "$(etcd_options),timeout=${request_timeout_ms}ms,$1"; }
+options() { # prefix=PREFIX[,OPTION...]
+  local prefix=${1%%,*}
+  echo "$(etcd_options),timeout=${request_timeout_ms}ms,$1,$(own_place "${prefix#prefix=}")"
+}
 mounts() { passes "$2" "$QUORUMFS" with -o "$(options "$1")" true; } # OPTIONS NAME
 saved_compact() { etcd_ctl get "$1/fs/h/setting/compact" --print-value-only; }
 contents() { echo "$(etcd_ctl get x -w json | jq .header.revision) $(count_objects)"; }

@@ -5,18 +5,18 @@
 . "$top/tests/lib/etcd.sh"
 start_etcd single && start_s3 || exit 1
 options=$(etcd_options),timeout=${request_timeout_ms}ms
-create() { "$QUORUMFS" with -o "$options,prefix=$1" true; }
+create() { "$QUORUMFS" with -o "$options,$(own_place "$1")" true; }
 keys_below() { etcd_ctl get --prefix "$1/" --keys-only | grep -c .; }
 
 create /a/b || exit 1
 keys=$(keys_below /a) objects=$(count_objects)
 for prefix in /a/b/c /a/b/c/d/ /a/b/data/other; do
-  mount_is_refused "$options,prefix=$prefix" "inside the prefix /a/b/ of another store" \
+  mount_is_refused "$options,$(own_place $prefix)" "inside the prefix /a/b/ of another store" \
     "a store inside another is refused: $prefix"
 done
-mount_is_refused "$options,prefix=/a" "of another store" "a store around another is refused"
+mount_is_refused "$options,$(own_place /a)" "of another store" "a store around another is refused"
 is "$(keys_below /a) $(count_objects)" "$keys $objects" "the refused mounts left nothing in etcd or the bucket"
-passes "a prefix that only begins like another is accepted" "$QUORUMFS" with -o "$options,prefix=/a/bc" true
+passes "a prefix that only begins like another is accepted" create /a/bc
 
 for ((race = 0; race < ${RACES:-$(sized 2 5)}; race++)); do
   create "/race$race" 2>/dev/null &

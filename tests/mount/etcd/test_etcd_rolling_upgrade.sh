@@ -51,7 +51,8 @@ for options in history=1d read_leases; do
   unmount_host new
 done
 
-make_key "$work/key" && mount_host new "prefix=/secrets,encryption_key_file=$work/key" && unmount_host new || exit 1
+make_key "$work/key" && mount_host new "$(own_place /secrets),encryption_key_file=$work/key" &&
+  unmount_host new || exit 1
 QUORUMFS=$PREVIOUS mount_is_refused "$(etcd_options),prefix=/secrets" "unsupported format" \
   "the previous release refuses an encrypted store"
 finish

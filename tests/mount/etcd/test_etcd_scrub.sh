@@ -16,9 +16,9 @@ echo small >"$a/lost"
 ln -s lost "$a/symlink" && mkfifo "$a/fifo" && cp "$work/value" "$a/large" && ln "$a/large" "$a/d/link"
 for offset in 1 40; do dd if="$work/value" of="$a/sparse" bs=1M seek=$offset count=1 conv=notrunc status=none; done
 truncate -s 100M "$a/sparse" && fallocate -p -o 1100000 -l 300000 "$a/sparse"
-"$QUORUMFS" copy -q "$a" "$(etcd_options),timeout=${request_timeout_ms}ms,prefix=/copy" || exit 1
+"$QUORUMFS" copy -q "$a" "$(etcd_options),timeout=${request_timeout_ms}ms,$(own_place /copy)" || exit 1
 is "$("$QUORUMFS" scrub "$a")" "$clean" "scrub finds nothing in an intact store"
-mount_host copy prefix=/copy || exit 1
+mount_host copy "$(own_place /copy)" || exit 1
 is "$("$QUORUMFS" scrub "$work/copy")" "$clean" "scrub finds nothing in a copy of the store"
 unmount_host copy
 

@@ -103,7 +103,7 @@ is_compacted() { etcd_ctl get none --rev="$revision" 2>&1 | grep -q "has been co
 echo later >"$a/compacted"
 is_compacted
 is $? 1 "with compact=0 etcd keeps its old revisions"
-mount_host tidy prefix=/tidy,compact=1s || exit 1
+mount_host tidy "$(own_place /tidy),compact=1s" || exit 1
 within 60 is_compacted
 is $? 0 "with compact=1s a mount compacts etcd's old revisions"
 unmount_host tidy
@@ -115,7 +115,7 @@ random_bytes 9M >"$work/9"
 fails_with 1 "File too large" "write(2) beyond 8 MiB fails with EFBIG without an object store" \
   dd if="$work/9" of="$small/written" bs=1M status=none
 passes "last-error names the option that lifts the size limit" grep -q "'written'.*s3=" "$small/.quorumfs/last-error"
-mount_host large prefix=/small,compact=0 && cp "$work/long" "$work/large/late" || exit 1
+mount_host large "$(own_place /small),compact=0" && cp "$work/long" "$work/large/late" || exit 1
 fails_with 1 "Input/output error" "a host without the object store cannot read a value that is stored there" \
   cp "$small/late" /dev/null
 expect_status 2 "remount with the same s3= option as the other hosts" "$small"
