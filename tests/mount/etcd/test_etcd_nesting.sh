@@ -16,7 +16,8 @@ for prefix in /a/b/c /a/b/c/d/ /a/b/data/other; do
 done
 mount_is_refused "$options,$(own_place /a)" "of another store" "a store around another is refused"
 is "$(keys_below /a) $(count_objects)" "$keys $objects" "the refused mounts left nothing in etcd or the bucket"
-passes "a prefix that only begins like another is accepted" create /a/bc
+passes "a prefix that only begins like another is accepted" \
+  "$QUORUMFS" with -o "$options,$(own_place /a/bc)" true
 
 for ((race = 0; race < ${RACES:-$(sized 2 5)}; race++)); do
   create "/race$race" 2>/dev/null &
