@@ -37,7 +37,8 @@ static const struct {
      "the output in a file"},
     {CLI_WHILE_SCANNING, ENOMEM, TOO_MUCH_MEMORY},
     {CLI_WHILE_SCANNING, EBUSY, TOO_MUCH_MEMORY},
-    {CLI_WHILE_SCANNING_PAST, ESTALE, "the snapshot was deleted, or etcd has discarded that revision or its large values"},
+    {CLI_WHILE_SCANNING_PAST, ESTALE,
+     "the snapshot was deleted, or etcd has discarded that revision or its large values"},
 
     {CLI_WHILE_PREPARING, ETIMEDOUT, "the key was not changed"},
     {CLI_WHILE_CHANGING, ENOTCONN, DAEMON_ENDED},

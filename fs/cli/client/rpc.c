@@ -34,7 +34,9 @@ static CliActivity activity_of(const CliRpc *rpc, const QfsRpcMessage *request, 
     return CLI_WHILE_OPENING;
   if (request->verb == QFS_VERB_SCAN)
     return request->scan.snapshot != 0 ? CLI_WHILE_SCANNING_PAST : CLI_WHILE_SCANNING;
-  return request->verb == QFS_VERB_CHANGE && was_sent && !request->change.is_dry_run ? CLI_WHILE_CHANGING : CLI_WHILE_PREPARING;
+  return request->verb == QFS_VERB_CHANGE && was_sent && !request->change.is_dry_run
+             ? CLI_WHILE_CHANGING
+             : CLI_WHILE_PREPARING;
 }
 
 /* `reply` is NULL unless the daemon has answered with the errno value `number`. */
