@@ -29,5 +29,6 @@ const ControlVerb control_verbs[QFS_VERBS] = {
   [QFS_VERB_CONFIGURE] = {FALSE, TRUE,  SMALL, CONTROL_FIRST_NOTHING,      control_config_run, NULL},
   [QFS_VERB_INFO]     = {TRUE,  FALSE,  SMALL, CONTROL_FIRST_NOTHING,      control_info_run, NULL},
   [QFS_VERB_JOB]      = {FALSE, TRUE,   SMALL, CONTROL_FIRST_NOTHING,      control_job_run, NULL},
+  [QFS_VERB_REPLICAS] = {FALSE, FALSE,  SMALL, CONTROL_FIRST_NOTHING,      control_replicas_run, NULL},
 };
 // clang-format on

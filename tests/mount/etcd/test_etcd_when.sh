@@ -19,6 +19,7 @@ path      usage       usage       usage       usage       usage       usage     
 mark() { readlink .quorumfs/at/-0s; }
 start_etcd single && mount_host a compact=0 && cd "$work/a" && prepare_forms mark || exit 1
 check_forms "writable" "$table"
+fails_with 2 "a store in etcd has no nodes" "get --replicas says why it cannot work" "$QUORUMFS" get --replicas app/a
 cd / && unmount_host a && mount_host a compact=0,ro && cd "$work/a" || exit 1
 check_forms "read-only" "$table"
 cd / && unmount_host a

@@ -53,6 +53,18 @@ def read(world, way):
         require_same(world.label, found, world.before, LISTED)
 
 
+@step(arguments=lambda draw: [draw.name("file")])
+def read_replicas(world, name):
+    """The highest timestamp of any node is that of the key's value."""
+    file = world.before.get(name)
+    if ETCD_OPTIONS or not file or file.kind != "file":
+        return
+    result = world.run("get", "--replicas", world.top / name)
+    if has_succeeded(world, result):
+        newest = max((int(node["timestamp"] or 0), node["holds"]) for node in result.json()["nodes"])
+        expect("the newest replica", newest, (int(file.timestamp), "value"))
+
+
 def read_plainly(world, name):
     """Returns the value that system calls give to the user, None for an absent name, or else their error."""
     try:

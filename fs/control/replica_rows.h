@@ -1,0 +1,15 @@
+/* replica_rows.h - finds out what each node of an embedded store holds for a key.
+ *
+ * The replicas are read directly, so no quorum is needed. They are read one after another, so the rows are not of one
+ * point in time.
+ *
+ * Threading: any thread but the engine's may call this function, which blocks.
+ */
+#pragma once
+
+#include "cluster/engine.h"
+#include "fs/protocol/replica_row.h"
+
+/* Returns a QfsReplicaRow for each of the key's replicas, and for each other node that has a record. Unless it is NULL,
+ * `out_newest` receives the record with the highest timestamp, or NULL. */
+GArray *qfs_replica_rows(QfsEngine *engine, const char *key, QfsRecord **out_newest);
