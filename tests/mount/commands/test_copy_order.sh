@@ -100,7 +100,8 @@ mkdir "$mnt/d" && mv "$mnt/c" "$mnt/old" && mv "$mnt/d" "$mnt/c" && sleep 0.6 &&
 fails_with 1 "c/f: skipped" "a later entry does not hide that a directory was replaced earlier" \
   "$QUORUMFS" copy -q --merge "$mnt" "$to"
 crash "$mnt"
-rm "$mnt/c/f" && sleep 0.6 && echo later >"$to/c/f" && "$QUORUMFS" copy -q "$mnt" "store=$work/third" || exit 1
+rm "$mnt/c/f" && sleep 0.6 && echo later >"$to/c/f" &&
+  "$QUORUMFS" copy -q "$mnt" "store=$work/third,nodes=3,replicas=3" || exit 1
 fails_with 1 "c/f: skipped" "nor does a third store hide an earlier deletion" \
   "$QUORUMFS" copy -q --merge "store=$work/third" "$to"
 
