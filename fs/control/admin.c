@@ -1,5 +1,6 @@
-/* admin.c - the verbs NODES, NODE, CONFIGURE and JOB, which share their code with the control files. */
+/* admin.c - the verbs NODES, NODE, CONFIGURE, JOB and REPLICAS, which share their code with files and attributes. */
 #include "fs/control/control_private.h"
+#include "fs/control/replica_rows.h"
 #include "fs/control/status/setting_effects.h"
 
 #include <errno.h>
@@ -73,4 +74,15 @@ void control_job_run(ControlCall *call) {
     control_call_end(call, 0);
   else
     control_start_job(&origin, asked->job.kind, asked->job.age_ms);
+}
+
+void control_replicas_run(ControlCall *call) {
+  g_autoptr(GArray) rows = NULL;
+  g_autofree char *sentence = NULL;
+  const int error =
+      qfs_replica_rows_of_path(call->control->engine, call->request->path, &rows, &sentence);
+  g_autoptr(GBytes) data =
+      error == 0 ? g_bytes_new(rows->data, rows->len * sizeof(QfsReplicaRow)) : NULL;
+  control_call_reply(call,
+                     &(QfsRpcMessage){.error = (guint32)error, .sentence = sentence, .data = data});
 }

@@ -106,8 +106,6 @@ void control_nodes_run(ControlCall *call);
 void control_node_run(ControlCall *call);
 void control_config_run(ControlCall *call);
 void control_job_run(ControlCall *call);
-
-/* replica_rows.c */
 void control_replicas_run(ControlCall *call);
 
 /* info.c */

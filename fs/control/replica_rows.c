@@ -1,8 +1,5 @@
-/* replica_rows.c - the rows of replica_rows.h, and the verb REPLICAS. */
+/* replica_rows.c - reads a key from each replica. See replica_rows.h. */
 #include "fs/control/replica_rows.h"
-
-#include "fs/control/call.h"
-#include "fs/control/control_private.h"
 
 #include <errno.h>
 #include <string.h>
@@ -53,7 +50,7 @@ GArray *qfs_replica_rows(QfsEngine *engine, const char *key, QfsRecord **out_new
   return rows;
 }
 
-/* ---- The verb ---- */
+/* ---- Paths ---- */
 
 static gboolean have_all_answered(const GArray *rows) {
   for (guint i = 0; i < rows->len; i++) {
@@ -64,11 +61,11 @@ static gboolean have_all_answered(const GArray *rows) {
   return TRUE;
 }
 
-/* `parent` is the newest record of `path`, or NULL. */
-static void fail_at_parent(ControlCall *call, const char *path, const QfsRecord *parent,
-                           const GArray *rows) {
+/* `parent` is the newest record of `path`, or NULL. Returns an errno value. */
+static int explain_parent(const char *path, const QfsRecord *parent, const GArray *rows,
+                          char **out_sentence) {
   const char *problem = "does not exist";
-  guint32 error = ENOENT;
+  int error = ENOENT;
   if (qfs_record_exists(parent)) {
     problem = "is not a directory";
     error = ENOTDIR;
@@ -76,54 +73,36 @@ static void fail_at_parent(ControlCall *call, const char *path, const QfsRecord 
     problem = "is on no node that answers";
     error = EHOSTDOWN;
   }
-  g_autofree char *sentence = g_strdup_printf("its parent '%s' %s", path, problem);
-  control_call_reply(call, &(QfsRpcMessage){.error = error, .sentence = sentence});
+  *out_sentence = g_strdup_printf("its parent '%s' %s", path, problem);
+  return error;
 }
 
-static void reply_with_rows(ControlCall *call, const char *key) {
-  g_autoptr(QfsRecord) newest = NULL;
-  g_autoptr(GArray) rows = qfs_replica_rows(call->control->engine, key, &newest);
-  if (qfs_record_is_link(newest)) {
-    g_autofree char *file = qfs_record_link_target(newest);
-    g_array_unref(rows);
-    rows = qfs_replica_rows(call->control->engine, file, NULL);
-  }
-  g_autoptr(GBytes) data = g_bytes_new(rows->data, rows->len * sizeof(QfsReplicaRow));
-  control_call_reply(call, &(QfsRpcMessage){.data = data});
-}
-
-void control_replicas_run(ControlCall *call) {
-  QfsEngine *engine = call->control->engine;
+int qfs_replica_rows_of_path(QfsEngine *engine, const char *path, GArray **out_rows,
+                             char **out_sentence) {
   if (engine->ops->inspect == NULL) {
-    control_call_reply(
-        call, &(QfsRpcMessage){.error = EOPNOTSUPP,
-                               .sentence = (char *)"a store in etcd has no nodes, because etcd "
-                                                   "replicates its keys"});
-    return;
+    *out_sentence = g_strdup("a store in etcd has no nodes, because etcd replicates its keys");
+    return EOPNOTSUPP;
   }
-  const char *path = call->request->path;
   guint64 dir = QFS_ROOT_NUMBER;
   for (const char *start = path;;) {
     const char *end = strchrnul(start, '/');
-    g_autofree char *name = g_strndup(start, (gsize)(end - start)),
-                    *above = g_strndup(path, (gsize)(end - path));
+    g_autofree char *name = g_strndup(start, (gsize)(end - start));
     gboolean is_too_long;
-    if (!qfs_name_is_valid(name, &is_too_long)) {
-      control_call_end(call, is_too_long ? ENAMETOOLONG : EINVAL);
-      return;
-    }
+    if (!qfs_name_is_valid(name, &is_too_long))
+      return is_too_long ? ENAMETOOLONG : EINVAL;
     g_autofree char *key = qfs_key_in(dir, name);
+    g_autoptr(QfsRecord) newest = NULL;
+    g_autoptr(GArray) rows = qfs_replica_rows(engine, key, &newest);
     if (*end == '\0') {
-      reply_with_rows(call, key);
-      return;
+      g_autofree char *file = qfs_record_is_link(newest) ? qfs_record_link_target(newest) : NULL;
+      *out_rows = file != NULL ? qfs_replica_rows(engine, file, NULL) : g_steal_pointer(&rows);
+      return 0;
     }
-    g_autoptr(QfsRecord) parent = NULL;
-    g_autoptr(GArray) rows = qfs_replica_rows(engine, key, &parent);
-    if (parent == NULL || parent->kind != QFS_KIND_DIRECTORY) {
-      fail_at_parent(call, above, parent, rows);
-      return;
+    if (newest == NULL || newest->kind != QFS_KIND_DIRECTORY) {
+      g_autofree char *parent = g_strndup(path, (gsize)(end - path));
+      return explain_parent(parent, newest, rows, out_sentence);
     }
-    dir = parent->number;
+    dir = newest->number;
     start = end + 1;
   }
 }
