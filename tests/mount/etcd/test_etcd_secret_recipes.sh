@@ -5,18 +5,20 @@
 unset ENCRYPTED
 . "$top/tests/lib/etcd.sh"
 . "$top/tests/lib/recipe.sh"
-start_etcd single users --quota-backend-bytes=$((128 << 20)) || exit 1
-options=$(etcd_login=,login=root etcd_options),timeout=${request_timeout_ms}ms,lease=3600s,compact=5m
-export HOME=$work top guide=security.md options etcd_endpoints QUORUMFS_ETCD_PASSWORD=secret-of-root
+start_etcd single tls users --quota-backend-bytes=$((128 << 20)) && cd "$certs" || exit 1
+options=$(etcd_options),cert=$certs/root.crt,key=$certs/root.key,timeout=${request_timeout_ms}ms,lease=3600s,compact=5m
+export HOME=$work top guide=security.md options etcd_endpoints certs
 follow() { # HEADING [SED-SCRIPT]
-  ETCDCTL_ENDPOINTS=$etcd_endpoints ETCDCTL_USER=root:secret-of-root ETCDCTL_COMMAND_TIMEOUT=60s \
-    bash -ec "$(recipe "$1" | sed "${2-}")"
+  ETCDCTL_ENDPOINTS=$etcd_endpoints ETCDCTL_CACERT=$certs/ca.crt ETCDCTL_CERT=$certs/root.crt \
+    ETCDCTL_KEY=$certs/root.key ETCDCTL_COMMAND_TIMEOUT=60s bash -ec "$(recipe "$1" | sed "${2-}")"
 }
 
 quorumfs mount -q -o "$options" ~/kv && echo blue >~/kv/colour || exit 1
 passes "a host gets read-only access" follow "Give a host read-only access"
 is "$(cat ~/web/colour) $(host_status web .read_only_user)" "blue true" "it reads the store, and may not write"
 quorumfs umount -q ~/web
+fails_with 2 "permission denied" "nothing that the host has can write" \
+  quorumfs mount -o "$(etcd_options),cert=$HOME/web.crt,key=$HOME/web.key" ~/web
 
 passes "an encrypted store is created" follow "Encrypt a store in etcd"
 is "$(stat -c %a ~/kv.key ~/secrets/db-password | xargs) $(host_status secrets .encrypted)" "600 600 true" \

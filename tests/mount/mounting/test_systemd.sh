@@ -130,6 +130,10 @@ export top QUORUMFS hierarchy init killed
 system=$!
 within 60 is_booted || diag "$(cat "$work/boot")"
 main_pid() { in_system systemctl show -P MainPID quorumfs@run-kv; }
+is "$(in_system 'systemctl start quorumfs@run-kv 2>/dev/null || echo refused
+  systemctl stop quorumfs@run-kv; ls /var/lib/quorumfs')" refused "the unit creates no store"
+in_system 'systemctl reset-failed; /run/quorumfs mount -q -o store=/var/lib/quorumfs/run-kv /run/kv &&
+  /run/quorumfs umount -q /run/kv' 2>/dev/null
 is "$(in_system 'systemctl start quorumfs@run-kv && echo x >/run/kv/k && cat /run/kv/k && ls /var/lib/quorumfs')" \
   $'x\nrun-kv' "a real systemd starts the unit and waits until the mount is ready"
 former=$(main_pid)
