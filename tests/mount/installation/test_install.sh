@@ -35,7 +35,7 @@ for file in "$QUORUMFS" "$build"/quorumfs-{etcd,metrics}.so; do
 done
 # hardening_of BUILD: prints the hardening flags with which the program is compiled and linked, in their order.
 hardening_of() {
-  ninja -C "$1" -t commands quorumfs | grep -F fs_cli_common_cli.c.o |
+  ninja -C "$1" -t commands quorumfs | grep -F fs_cli_main.c.o |
     grep -oE -e '-f(no-)?stack-protector[a-z-]*|-D_FORTIFY_SOURCE=.|-z,(now|lazy)' | xargs
 }
 passes "meson setup accepts a packager's flags" \

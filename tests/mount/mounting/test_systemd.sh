@@ -46,6 +46,8 @@ read -r -a command <<<"$(setting ExecStart | sed "
 if [ "$(id -u)" -ne 0 ]; then # The unit uses allow_other, which needs root.
   skip "the unit's command mounts a store" "only root can run the unit's command"
 else
+  fails_with 2 "forbids creating a store" "the unit's command creates no store" "${command[@]}"
+  store=$work/state/quorumfs/unit mount_store && unmount_store
   listen "$work/notify" "$work/told"
   NOTIFY_SOCKET=$work/notify "${command[@]}" >"$work/out" 2>>"$work/log" &
   daemon=$!

@@ -139,7 +139,9 @@ class Copy:
                 (source / "d").mkdir()
                 if not step.deletes:
                     (source / step.key).write_text(value)
-                    (source / step.key).chmod(0o666)
+                    key = self.top / step.key  # `apply` would otherwise clear its executable bit.
+                    is_program = key.is_file() and key.stat().st_mode & stat.S_IXUSR
+                    (source / step.key).chmod(0o777 if is_program else 0o666)
                 (source / "d").chmod(0o777)
                 ended = self.quorumfs("apply", "--json", "--force", "--exclude=[!dk]*", "--from", source, ".")
             ended.stdout = '{"outcome": "applied"}'
