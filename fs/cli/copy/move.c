@@ -238,12 +238,16 @@ int copy_move_finish(CopyMove *move) {
 
 /* ---- The report ---- */
 
-/* Returns NULL if the places of the nodes are unknown. The marker of an embedded store is spared. */
+/* Returns NULL if the places of the nodes are unknown. The mark of the move is spared, so that no mount creates an empty
+ * store in its place. In etcd, these two ranges have all files (cluster/etcd/protocol/schema.h). */
 static char *erase_command(const CopyMove *move) {
   if (is_etcd(move->source)) {
-    g_autofree char *prefix = g_build_filename(move->source->parsed->engine.etcd.prefix, "/", NULL),
-                    *word = qfs_shell_word(prefix);
-    return g_strconcat("etcdctl del --prefix ", word, NULL);
+    const char *prefix = move->source->parsed->engine.etcd.prefix;
+    g_autofree char *names = g_build_filename(prefix, "fs/", NULL),
+                    *data = g_build_filename(prefix, "data/", NULL),
+                    *names_word = qfs_shell_word(names), *data_word = qfs_shell_word(data);
+    return g_strdup_printf("etcdctl del --prefix %s && etcdctl del --prefix %s", names_word,
+                           data_word);
   }
   if (move->node_dirs == NULL)
     return NULL;

@@ -30,7 +30,8 @@ echo hunter2 >~/secrets/leaked && rm ~/secrets/leaked || exit 1
 passes "the key is changed" follow "Change the key, or erase a secret"
 is "$(ls ~/secrets) $(stat -c %a ~/secrets/db-password) $(cat ~/secrets/db-password)" "db-password 600 swordfish" \
   "the new store has the remaining secret"
-is_empty "$(existing ~/kv.key && etcd_ctl get --prefix /secrets/)" "the old key is gone, and so is the old store"
+is "$(existing ~/kv.key && etcd_ctl get --keys-only --prefix /secrets/)" /secrets/format \
+  "the old key is gone, and so is all of the old store but its mark"
 passes "no secret has reached etcd's files" not grep -rqa -e swordfish -e hunter2 "$etcd_dir/m1"
 quorumfs umount -q ~/secrets
 

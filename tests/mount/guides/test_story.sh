@@ -84,7 +84,9 @@ unmount_on "$two" secrets || exit 1
 passes "the store moves under a new key" on "$one" "$(sed '/^quorumfs scrub/,$d' <<<"$change")"
 fails_with 2 "moved to /secrets2" "the other host's old command names the new store" on "$two" "$old_mount"
 passes "the old store is erased" on "$one" "$(sed -n '/^quorumfs scrub/,$p' <<<"$change")"
-is_empty "$(existing "$one/kv.key" && etcd_ctl get --prefix /secrets/)" "the old key and the old store are gone"
+is "$(existing "$one/kv.key" && etcd_ctl get --keys-only --prefix /secrets/)" /secrets/format \
+  "the old key is gone, and so is all of the old store but its mark"
+fails_with 2 "moved to /secrets2" "the old command then creates no store under the old key" on "$two" "$old_mount"
 fails_with 2 key "the old key does not open the new store" on "$two" "${new_mount/kv2.key/kv.key}"
 passes "the other host mounts it with the new key" on "$two" "cp -p $one/kv2.key ~; $new_mount"
 is "$(cat "$two/secrets/db-password")" swordfish "the secret has moved"
