@@ -161,16 +161,6 @@ int copy_move_check_nodes(CopyMove *move) {
                *dir);
       return CLI_USAGE;
     }
-    for (guint i = 0; i <= QFS_NODES_MAX; i++) {
-      const char *place = i < QFS_NODES_MAX ? target->node_dirs[i] : target->store;
-      if (place == NULL || !is_within(place, *dir))
-        continue;
-      cli_refuse(CLI_CODE_USAGE, CLI_REASON_NESTED_TREES,
-                 "copy: %s lies in the source's node %s, and would be erased with it; choose a "
-                 "directory beside it",
-                 place, *dir);
-      return CLI_USAGE;
-    }
   }
   return CLI_OK;
 }
@@ -238,9 +228,11 @@ int copy_move_finish(CopyMove *move) {
 
 /* ---- The report ---- */
 
-/* Returns NULL if the places of the nodes are unknown. The mark of the move is spared, so that no mount creates an empty
+/* Returns NULL after a repeat, which has not compared the stores. The mark of the move is spared, so that no mount creates an empty
  * store in its place. In etcd, these two ranges have all files (cluster/etcd/protocol/schema.h). */
 static char *erase_command(const CopyMove *move) {
+  if (move->is_repeat)
+    return NULL;
   if (is_etcd(move->source)) {
     const char *prefix = move->source->parsed->engine.etcd.prefix;
     g_autofree char *names = g_build_filename(prefix, "fs/", NULL),
@@ -249,12 +241,11 @@ static char *erase_command(const CopyMove *move) {
     return g_strdup_printf("etcdctl del --prefix %s && etcdctl del --prefix %s", names_word,
                            data_word);
   }
-  if (move->node_dirs == NULL)
-    return NULL;
   GString *command = g_string_new("rm -r");
   for (char **dir = move->node_dirs; *dir != NULL; dir++) {
     g_autofree char *word = qfs_shell_path(*dir);
-    g_string_append_printf(command, " %s", word);
+    g_string_append_printf(command, " %s/replica.*",
+                           word); /* The directory may hold other files too. */
   }
   return g_string_free(command, FALSE);
 }
@@ -278,7 +269,7 @@ char *copy_move_report(const CopyMove *move, json_t *result) {
   if (erase != NULL)
     g_string_append_printf(text, "to erase it:  %s\n", erase);
   const char *bucket = move->source->parsed->engine.etcd.s3_url;
-  if (bucket != NULL) {
+  if (erase != NULL && bucket != NULL) {
     g_autofree char *folder = g_build_path("/", bucket, move->etcd.uuid, "/", NULL);
     g_string_append_printf(text, "              and delete the objects below %s\n", folder);
   }

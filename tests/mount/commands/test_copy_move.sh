@@ -17,7 +17,6 @@ fails_with 2 "$mnt" "so is the directory of a mounted store" quorumfs copy --mov
 quorumfs umount -q "$mnt"
 fails_with 2 "--merge" "a move accepts no differences" quorumfs copy --move --merge old store=new
 fails_with 2 "in use" "a store cannot be its own successor" quorumfs copy --move old store="$work/./old"
-fails_with 2 "would be erased" "nor can that lie in a node" quorumfs copy --move old store=old/node-1/new
 has "$(quorumfs copy --move --dry-run old store=new 2>&1)" "would be retired" "a dry run says what it would do"
 is_empty "$(existing new old/moved)" "none of these has changed anything"
 
@@ -33,20 +32,21 @@ counts=$(jq -c '[(.node | length), .replicas]' "$mnt/.quorumfs/status.json")
 is "$counts $(quorumfs config "$mnt" | grep -c 'history  *2h')" "[3,2] 1" \
   "the new store has the source's numbers and settings"
 echo red >"$mnt/key" && quorumfs umount -q "$mnt"
-quorumfs copy -q --move old new
-is "$? $(value_in new)" "0 red" "a repeat succeeds, and copies nothing"
+said=$(quorumfs copy --move old new)
+is "$? $(value_in new) $(grep -c erase <<<"$said")" "0 red 0" "a repeat succeeds, copies nothing, and advises no erasure"
 fails_with 2 "was moved to $work/new" "there is no second successor" quorumfs copy --move old store=third
 fails_with 2 "was moved to $work/new" "and no way into a retired store" quorumfs copy --move new old
 cp -a old/moved marker && bash -c "$(jq -r .undo_command <<<"$result")"
 is "$(value_in old)" blue "the printed command revives the source"
-mv marker old/moved && bash -c "$(jq -r .erase_command <<<"$result")"
+mv marker old/moved && touch old/node-1/other && bash -c "$(jq -r .erase_command <<<"$result")"
 passes "the other one erases its values" not grep -rqa blue old
+is "$(find old/node-* -mindepth 1)" old/node-1/other "and only the store's own files"
 fails_with 2 "was moved to $work/new" "a mount then creates no empty store" quorumfs mount -o store=old "$mnt"
 
 create spread ",node2=$work/disk" && quorumfs umount -q "$mnt"
 fails_with 2 "nodeI=" "a node on another disk does not silently join the others" \
   quorumfs copy --move spread store=joined
-has "$(quorumfs copy --move spread store=joined,nodes=3 2>&1)" " $work/disk " "the command that erases names that node"
+has "$(quorumfs copy --move spread store=joined,nodes=3 2>&1)" " $work/disk/replica.* " "the command that erases names that node"
 
 export top work
 follow() { HOME=$work bash -ec "$(guide=operations.md recipe "$1")"; }
