@@ -5,7 +5,8 @@
  *
  * - Gets of single keys become one live scan, which resolves each path anew and in their order. If a get has
  *   several keys, all of them read one point in time.
- * - Transactions become one, as long as their keys ascend within one directory.
+ * - Transactions become one, as long as their keys ascend within one directory. Deletions do not, because they would
+ *   share one time, by which `undelete` orders them.
  *
  * The lines are only inspected until they have succeeded. After any definite failure, they run one by one. An
  * unknown outcome is that of each line.
@@ -47,7 +48,8 @@ static gboolean keeps_order(const CliEntry *earlier, const CliEntry *later) {
 static gboolean may_join_last_entry(const GPtrArray *entries) {
   const guint n = entries->len;
   const CliEntry *last = entries->pdata[n - 1];
-  if (last->type != CLI_ENTRY_VALUE || last->action.ttl_ms != 0)
+  if (last->type != CLI_ENTRY_VALUE || last->action.ttl_ms != 0 ||
+      last->action.kind == QFS_KEY_DELETE)
     return FALSE;
   return (n == 1 || keeps_order(entries->pdata[n - 2], last)) && cli_txn_check_limits(entries);
 }

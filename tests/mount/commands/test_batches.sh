@@ -38,6 +38,12 @@ is "$? $(events ahead)" "0 $(events single)" "they give the same events in the s
 passes "gets that are sent ahead never go backwards while a directory is swapped" \
   python3 "$top/tests/mount/commands/swapped_directory.py" "$QUORUMFS" "$mnt/swapped"
 
+mkdir "$mnt/gone" && for key in a b c; do echo $key >"$mnt/gone/$key"; done
+jq -nc '{get: "a"}, ("a", "b", "c" | {txn: [{key: ., delete: true}]})' >"$work/deletions"
+"$QUORUMFS" session "$mnt/gone" <"$work/deletions" >/dev/null
+"$QUORUMFS" undelete -q --at "$("$QUORUMFS" undelete --list --json "$mnt/gone/c" | jq -r '.entries[0].at')" "$mnt/gone"
+is "$(ls "$mnt/gone")" c "undelete can return to a point between deletions that were sent ahead"
+
 # ---- A read view ----
 
 # The first value exceeds the 24 MiB that `get` holds back, so the full pipe stops it before it looks up the others.
