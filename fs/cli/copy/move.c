@@ -238,8 +238,12 @@ static char *erase_command(const CopyMove *move) {
     g_autofree char *names = g_build_filename(prefix, "fs/", NULL),
                     *data = g_build_filename(prefix, "data/", NULL),
                     *names_word = qfs_shell_word(names), *data_word = qfs_shell_word(data);
-    return g_strdup_printf("etcdctl del --prefix %s && etcdctl del --prefix %s", names_word,
-                           data_word);
+    /* The successor may have the same prefix in another cluster. */
+    g_autofree char *endpoints = g_strjoinv(",", move->source->parsed->engine.etcd.endpoints),
+                    *word = qfs_shell_word(endpoints),
+                    *deletion =
+                        g_strconcat("ETCDCTL_ENDPOINTS=", word, " etcdctl del --prefix", NULL);
+    return g_strdup_printf("%s %s && %s %s", deletion, names_word, deletion, data_word);
   }
   GString *command = g_string_new("rm -r");
   for (char **dir = move->node_dirs; *dir != NULL; dir++) {

@@ -70,7 +70,8 @@ quorumfs config -q --force b compact=1h && quorumfs umount -q b && etcd_ctl put 
 fails_with 2 "compact=" "an inherited setting does not compact another program's keys" \
   quorumfs copy -q "$plain" "${plain/\/plain//compacts}"
 result=$(quorumfs copy --json --move "$plain" store=second 2>/dev/null)
-ETCDCTL_ENDPOINTS=$etcd_endpoints bash -c "$(jq -r .erase_command <<<"$result")" >/dev/null
-is "$(etcd_ctl get --keys-only --prefix /plain/ | xargs)" /plain/format "the other one erases all but the mark"
+ETCDCTL_ENDPOINTS=$(member_url 2) bash -c "$(jq -r .erase_command <<<"$result")" >/dev/null
+is "$(etcd_ctl get --keys-only --prefix /plain/ | xargs)" /plain/format \
+  "the other one names its cluster, and erases all but the mark"
 mount_is_refused "$plain" "this store was moved to $work/second" "a mount then creates no empty store"
 finish
