@@ -33,7 +33,8 @@ is "$counts $(quorumfs config "$mnt" | grep -c 'history  *2h')" "[3,2] 1" \
   "the new store has the source's numbers and settings"
 echo red >"$mnt/key" && quorumfs umount -q "$mnt"
 said=$(quorumfs copy --move old new)
-is "$? $(value_in new) $(grep -c erase <<<"$said")" "0 red 0" "a repeat succeeds, copies nothing, and advises no erasure"
+is "$? $(value_in new) $(grep -c erase <<<"$said")" "0 red 0" \
+  "a repeat succeeds, copies nothing, and advises no erasure"
 fails_with 2 "was moved to $work/new" "there is no second successor" quorumfs copy --move old store=third
 fails_with 2 "was moved to $work/new" "and no way into a retired store" quorumfs copy --move new old
 cp -a old/moved marker && bash -c "$(jq -r .undo_command <<<"$result")"
@@ -46,7 +47,8 @@ fails_with 2 "was moved to $work/new" "a mount then creates no empty store" quor
 create spread ",node2=$work/disk" && quorumfs umount -q "$mnt"
 fails_with 2 "nodeI=" "a node on another disk does not silently join the others" \
   quorumfs copy --move spread store=joined
-has "$(quorumfs copy --move spread store=joined,nodes=3 2>&1)" " $work/disk/replica.* " "the command that erases names that node"
+has "$(quorumfs copy --move spread store=joined,nodes=3 2>&1)" " $work/disk/replica.* " \
+  "the command that erases names that node"
 
 export top work
 follow() { HOME=$work bash -ec "$(guide=operations.md recipe "$1")"; }

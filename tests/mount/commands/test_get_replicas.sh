@@ -15,7 +15,8 @@ passes "every replica gets a value" within 60 shows dir/sky "value:20 value:20 v
 echo a >first && ln first second
 passes "a hard link shows its file, as the attribute does" within 60 agrees second
 quorumfs get --replicas dir/never >"$work/said"
-is "$? $(xargs <"$work/said")" "1 node holds timestamp 1 none - 2 none - 3 none -" "a key that never existed has no record"
+is "$? $(xargs <"$work/said")" "1 node holds timestamp 1 none - 2 none - 3 none -" \
+  "a key that never existed has no record"
 fails_with 2 "its parent 'no' does not exist" "a missing parent is named" quorumfs get --replicas no/such/key
 fails_with 2 "takes one path" "an earlier state has no replicas" quorumfs get --replicas --at 1m dir/sky
 

@@ -78,7 +78,7 @@ for verb in itertools.count():
         if error.errno != errno.EROFS:
             sys.exit(error.errno != errno.EPROTO or verb != len(rpc.VERBS))' "$mnt" "$1" || echo failed
 }
-reading="SCAN BEGIN VIEW LIST GET LOOK READ SEEK CHANGES NODES INFO"
+reading="SCAN BEGIN VIEW LIST GET LOOK READ SEEK CHANGES NODES INFO REPLICAS"
 is "$(verbs_by_ioctl O_RDWR | xargs)" "$reading" "no ioctl changes anything, even on a writable handle"
 
 # ---- A daemon of another protocol ----

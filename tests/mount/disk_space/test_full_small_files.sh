@@ -36,10 +36,17 @@ import errno, os, sys
 for path in sys.stdin.read().splitlines():
     try:
         os.unlink(path)
+    except FileNotFoundError:
+        pass
     except OSError as error:
         print(path if error.errno == errno.ENOSPC else error)
         break')
-  is "$(cat "$refused")" value "$1: a deletion fails with ENOSPC, and the file stays"
+}
+
+# After a refusal, a purge of the tombstones may still be running, or may have made room for more deletions.
+is_stuck() {
+  said=$("$QUORUMFS" status "$mnt")
+  [[ $said == *"only large ones can be deleted"* ]] || ! delete_until_refused
 }
 
 # `status` blames the snapshots by their size, which a sweep counts in the background after the deletions.
@@ -77,9 +84,11 @@ for remedy in $(sized snapshot "large snapshot"); do
     "$QUORUMFS" nodes "$mnt" 1 down >/dev/null
     cause="the purge of tombstones waits for node 1 to be in sync"
   fi
-  delete_until_refused $remedy
+  delete_until_refused
+  is "$(cat "$refused")" value "$remedy: a deletion fails with ENOSPC, and the file stays"
   [ $remedy != snapshot ] || passes "the files that the snapshot keeps are counted" within 60 are_snapshots_counted
-  has "$("$QUORUMFS" status "$mnt")" "only large ones can be deleted, because $cause" \
+  within 60 is_stuck
+  has "$said" "only large ones can be deleted, because $cause" \
     "$remedy: status says what still works, and why"
   [ $remedy != snapshot ] || passes "the snapshot can be removed" rmdir "$mnt/.quorumfs/snapshots/kept"
   passes "$remedy: a large file can be deleted" rm "$mnt/large"
