@@ -10,6 +10,12 @@
 
 /* ---- Checks ---- */
 
+gboolean cli_is_within(const char *path, const char *dir) {
+  const gsize len = strlen(dir);
+  const gboolean is_root = len == 0 || strcmp(dir, "/") == 0;
+  return is_root || (g_str_has_prefix(path, dir) && (path[len] == '/' || path[len] == '\0'));
+}
+
 gboolean cli_key_check_reserved(const char *key, const char *path, GError **error) {
   if (strcmp(key, ".quorumfs") != 0 && !g_str_has_prefix(key, ".quorumfs/"))
     return TRUE;

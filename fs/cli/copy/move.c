@@ -2,6 +2,7 @@
 #include "fs/cli/copy/move.h"
 
 #include "fs/cli/client/info.h"
+#include "fs/cli/client/key.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "fs/daemon/mountpoint.h"
@@ -132,10 +133,8 @@ int copy_move_begin(CopyMove *move) {
 }
 
 static gboolean is_within(const char *path, const char *dir) {
-  g_autofree char *inner = qfs_mountpoint_resolve(path), *outer = qfs_mountpoint_resolve(dir),
-                  *below = g_build_filename(inner, "/", NULL),
-                  *above = g_build_filename(outer, "/", NULL);
-  return g_str_has_prefix(below, above);
+  g_autofree char *inner = qfs_mountpoint_resolve(path), *outer = qfs_mountpoint_resolve(dir);
+  return cli_is_within(inner, outer);
 }
 
 int copy_move_check_nodes(CopyMove *move) {

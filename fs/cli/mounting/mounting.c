@@ -11,6 +11,7 @@
 #include "fs/cli/mounting/mounting.h"
 
 #include "fs/cli/client/daemon.h"
+#include "fs/cli/client/key.h"
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
@@ -38,11 +39,6 @@ static int usage_error(GError *error) {
   cli_fail(CLI_CODE_USAGE, "%s", error->message);
   g_error_free(error);
   return CLI_USAGE;
-}
-
-static gboolean inside(const char *path, const char *dir) {
-  gsize len = strlen(dir);
-  return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0' || len == 1);
 }
 
 /* Checks that the existing components of the path `dir` are directories. *out_nearest receives
@@ -105,10 +101,10 @@ static gboolean may_be_there(const QfsOptions *options, const char *name) {
   gboolean may =
       g_strv_contains(known, name) ||
       g_regex_match_simple("^(node-[0-9]+|(store\\.conf|options)\\.\\w{6})$", name, 0, 0) ||
-      (options->log != NULL && inside(options->log, path));
+      (options->log != NULL && cli_is_within(options->log, path));
   for (guint i = 0; i < options->engine.nodes; i++)
-    may =
-        may || (options->engine.node_dirs[i] != NULL && inside(options->engine.node_dirs[i], path));
+    may = may || (options->engine.node_dirs[i] != NULL &&
+                  cli_is_within(options->engine.node_dirs[i], path));
   return may;
 }
 
@@ -206,7 +202,7 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
     if (i > 0 && is_blocked(dir) && !check_path(what, dir, &nearest))
       return FALSE;
     g_autofree char *real = qfs_mountpoint_resolve(dir);
-    if (inside(real, mountpoint) || inside(mountpoint, real)) {
+    if (cli_is_within(real, mountpoint) || cli_is_within(mountpoint, real)) {
       cli_error("mount point %s and the %s directory %s overlap; neither may be inside the other",
                 mountpoint, i > 0 ? "node's" : "store's", dir);
       return FALSE;
@@ -221,7 +217,7 @@ static gboolean open_log(const char *path, const char *mountpoint) {
   if (path != NULL && !cli_check_links(path))
     return FALSE;
   g_autofree char *real = path != NULL ? qfs_mountpoint_resolve(path) : NULL;
-  if (real != NULL && inside(real, mountpoint)) {
+  if (real != NULL && cli_is_within(real, mountpoint)) {
     cli_error("log file %s must not be inside the mount point %s", path, mountpoint);
     return FALSE;
   }

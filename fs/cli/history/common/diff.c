@@ -1,6 +1,7 @@
 /* diff.c - reads both versions of each changed name, and pairs them. See diff.h. */
 #include "fs/cli/history/common/diff.h"
 
+#include "fs/cli/client/key.h"
 #include "fs/cli/client/rpc.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
@@ -38,16 +39,11 @@ static gboolean is_directory(const Name *name) {
   return name->file->kind == QFS_KIND_DIRECTORY;
 }
 
-static gboolean is_below(const char *path, const char *top) {
-  const gsize len = strlen(top);
-  return len == 0 || (strncmp(path, top, len) == 0 && (path[len] == '\0' || path[len] == '/'));
-}
-
 /* Returns TRUE if `path` is at or below a path that is compared, or with `or_above`, above one. */
 static gboolean concerns(const Diff *diff, const char *path, gboolean or_above) {
   char *only[] = {diff->history->key, NULL};
   for (char **top = diff->history->keys != NULL ? diff->history->keys : only; *top != NULL; top++)
-    if (is_below(path, *top) || (or_above && is_below(*top, path)))
+    if (cli_is_within(path, *top) || (or_above && cli_is_within(*top, path)))
       return TRUE;
   return FALSE;
 }
