@@ -4,6 +4,7 @@
 
 #include "storage/label.h"
 #include "storage/replica.h"
+#include "storage/sqlite/tables/quarantine.h"
 
 #include <string.h>
 
@@ -323,6 +324,27 @@ gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nod
   *out_replicas = conf.replicas;
   qfs_store_conf_clear(&conf);
   return TRUE;
+}
+
+char **qfs_store_find_nodes(const char *dir, char *const *node_dirs, char out_uuid[static 37]) {
+  QfsStoreConf conf = {0};
+  gboolean found = FALSE;
+  g_autofree char *damage = NULL;
+  g_auto(Places) places = {0};
+  find_places(&places, dir, node_dirs);
+  if (qfs_store_load_conf(dir, &conf, &found, &damage, NULL) && found)
+    take_copy(&places, dir, &conf);
+  g_autoptr(GStrvBuilder) dirs = g_strv_builder_new();
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    g_autofree char *place = place_of(&places, dir, i);
+    found = found || read_own_copy(dir, place, &conf);
+    if (found && qfs_holds_replica(place) && !qfs_replica_is_foreign(place, conf.uuid))
+      g_strv_builder_add(dirs, place);
+  }
+  g_strlcpy(out_uuid, found ? conf.uuid : "", sizeof conf.uuid);
+  if (found)
+    qfs_store_conf_clear(&conf);
+  return g_strv_builder_end(dirs);
 }
 
 /* ---- Advice on a replica of another store ---- */

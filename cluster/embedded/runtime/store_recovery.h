@@ -9,7 +9,7 @@
  * user's consent.
  *
  * The caller must hold the store's lock and have no replica open. Only qfs_store_load_conf and
- * qfs_store_probe, which is declared in cluster/engine.h, need no lock. The functions
+ * the functions that are declared in cluster/engine.h need no lock. The functions
  * block on file access and report errors as QFS_ENGINE_ERROR.
  */
 #pragma once

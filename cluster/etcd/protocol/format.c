@@ -61,7 +61,7 @@ char *etcd_format_explain_conversion(const char *opened, GBytes *found) {
   if (g_strcmp0(identity, found_identity) != 0)
     return NULL;
   if (revived != NULL)
-    return g_strconcat(QFS_MOVED_TO, successor, NULL);
+    return g_strconcat(QFS_MOVED_TO, qfs_successor_name(successor), NULL);
   if (found_format <= format)
     return NULL;
   return g_strdup_printf("the store was converted from format %u to format %u while this host had "

@@ -16,7 +16,6 @@
 #include "storage/os/plain_file.h"
 
 #include <signal.h>
-#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -134,47 +133,6 @@ gboolean copy_endpoint_may_exist(const CopyEndpoint *endpoint) {
   guint nodes, replicas;
   g_autofree char *conf = g_build_filename(dir, "store.conf", NULL);
   return qfs_presence(conf, NULL) != QFS_ABSENT || qfs_store_probe(dir, NULL, &nodes, &replicas);
-}
-
-/* Returns the options for the source's numbers of nodes and replicas, as far as the target's own allow them. */
-static char *inherit_counts(const CopyEndpoint *target, const CliStoreInfo *source) {
-  if (source->is_multihost)
-    return g_strdup("");
-  guint nodes = MAX(source->embedded.nodes, target->replicas);
-  for (guint i = nodes; i < QFS_NODES_MAX; i++)
-    if (target->parsed->engine.node_dirs[i] != NULL)
-      nodes = i + 1;
-  if (target->nodes != 0 && target->nodes < source->embedded.replicas)
-    return g_strdup("");
-  return g_strdup_printf(",nodes=%u,replicas=%u", nodes, source->embedded.replicas);
-}
-
-void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
-  const gboolean is_etcd = target->store == NULL;
-  if (target->options == NULL || (!is_etcd && copy_endpoint_may_exist(target)))
-    return;
-  g_autoptr(CliStoreInfo) info = cli_info_read(source->mounted, NULL);
-  if (info == NULL)
-    return;
-  QfsSettings settings = info->settings;
-  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
-    settings.is_set[i] &=
-        settings.value[i] != qfs_setting_table[i].default_value && qfs_setting_applies(i, is_etcd);
-  if (is_etcd) {
-    /* The source's bucket has lengthened this one. */
-    if (info->etcd.has_bucket && target->parsed->engine.etcd.s3_url == NULL)
-      settings.is_set[QFS_SETTING_GC_DELAY] = FALSE;
-    target->inherited = settings;
-    return;
-  }
-  g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options,
-                  *counts = inherit_counts(target, info);
-  /* Programs that delete unused files rely on the access times of a store that keeps them. */
-  struct statvfs st;
-  const gboolean has_atimes =
-      (!info->is_multihost && info->embedded.keeps_atimes) ||
-      (fstatvfs(source->mounted->root, &st) == 0 && (st.f_flag & ST_NOATIME) == 0);
-  target->options = g_strconcat(inherited, counts, has_atimes ? ",relatime," : ",", given, NULL);
 }
 
 /* Returns the allocated options with which the store is mounted. A dry run must neither change nor

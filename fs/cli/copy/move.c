@@ -5,6 +5,7 @@
 #include "fs/cli/client/key.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
+#include "fs/cli/copy/settings.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
@@ -17,7 +18,7 @@
 #include <unistd.h>
 
 void copy_move_clear(CopyMove *move) {
-  g_free(move->successor);
+  g_free(move->name);
   g_strfreev(move->node_dirs);
 }
 
@@ -38,6 +39,7 @@ static int ask_etcd(const CopyEndpoint *endpoint, QfsRetirement *retirement) {
   config.existing = TRUE;
   config.is_read_only = FALSE;
   config.etcd.retirement = retirement;
+  retirement->seeks_foreign_keys = endpoint->is_target;
   config.etcd.host_version = QFS_VERSION;
   QfsEngine *engine = qfs_engine_open_etcd(&config, &error);
   if (engine != NULL) {
@@ -78,10 +80,66 @@ static int ask_etcd_in_child(const CopyEndpoint *endpoint, QfsRetirement *out) {
   return CLI_FAILED;
 }
 
+/* ---- The marks of an embedded store ---- */
+
+static gboolean sync_directory(const char *path) {
+  int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const gboolean is_synced = dir >= 0 && fsync(dir) == 0;
+  const int error = errno;
+  cli_fd_replace(&dir, -1);
+  errno = error;
+  return is_synced;
+}
+
+/* Returns the directories of the store's replicas. state->uuid is empty if it has none. */
+static char **read_marks(const CopyEndpoint *endpoint, QfsRetirement *state) {
+  char **dirs =
+      qfs_store_find_nodes(endpoint->store, endpoint->parsed->engine.node_dirs, state->uuid);
+  if (*dirs == NULL)
+    *state->uuid = '\0';
+  g_autofree char *successor = NULL;
+  qfs_store_check_not_moved(endpoint->store, &successor, NULL);
+  for (char **dir = dirs; successor == NULL && *dir != NULL; dir++)
+    qfs_node_check_not_moved(*dir, state->uuid, &successor, NULL);
+  g_strlcpy(state->moved_to, successor != NULL ? successor : "", sizeof state->moved_to);
+  return dirs;
+}
+
+/* A failing disk is a reason to move a store, so it does not fail the move. */
+static void mark_nodes(const CopyMove *move, const char *successor) {
+  char uuid[sizeof move->before.uuid];
+  g_auto(GStrv) dirs =
+      qfs_store_find_nodes(move->source->store, move->source->parsed->engine.node_dirs, uuid);
+  for (char **dir = dirs; *dir != NULL; dir++) {
+    g_autofree char *path = g_build_filename(*dir, QFS_NODE_MOVED_FILE, NULL);
+    g_autoptr(GError) error = NULL;
+    if (!qfs_store_write_moved(path, uuid, successor, &error) || !sync_directory(*dir))
+      cli_warn("copy: cannot mark the node in %s as retired: %s", *dir,
+               error != NULL ? error->message : g_strerror(errno));
+  }
+}
+
+/* The store's own mark goes last, so that an interruption leaves the store retired. */
+static char *revive_command(const CopyMove *move) {
+  const CopyEndpoint *source = move->source;
+  if (is_etcd(source)) {
+    g_autofree char *word = qfs_shell_word(source->options + strspn(source->options, ","));
+    return g_strconcat("quorumfs takeover -o ", word, NULL);
+  }
+  GString *command = g_string_new("rm -f");
+  for (char **dir = move->node_dirs; *dir != NULL; dir++) {
+    g_autofree char *word = qfs_shell_path(*dir);
+    g_string_append_printf(command, " %s/" QFS_NODE_MOVED_FILE, word);
+  }
+  g_autofree char *word = qfs_shell_path(source->store);
+  g_string_append_printf(command, " %s/" QFS_MOVED_FILE, word);
+  return g_string_free(command, FALSE);
+}
+
 /* ---- Before the copy ---- */
 
 /* Fills in `state` for either engine. The lock of an embedded store refuses a second mount by itself. */
-static int examine(const CopyEndpoint *endpoint, QfsRetirement *state) {
+static int examine(CopyMove *move, const CopyEndpoint *endpoint, QfsRetirement *state) {
   if (endpoint->parsed == NULL) {
     cli_fail(CLI_CODE_BUSY,
              "copy: --move needs both stores unmounted; unmount %s, and name the %s by its mount "
@@ -90,9 +148,9 @@ static int examine(const CopyEndpoint *endpoint, QfsRetirement *state) {
     return CLI_USAGE;
   }
   if (!is_etcd(endpoint)) {
-    g_autofree char *successor = NULL;
-    qfs_store_check_not_moved(endpoint->store, &successor, NULL);
-    g_strlcpy(state->moved_to, successor != NULL ? successor : "", sizeof state->moved_to);
+    g_auto(GStrv) dirs = read_marks(endpoint, state);
+    if (!endpoint->is_target)
+      move->node_dirs = g_steal_pointer(&dirs);
     return CLI_OK;
   }
   const int status = ask_etcd_in_child(endpoint, state);
@@ -106,30 +164,50 @@ static int examine(const CopyEndpoint *endpoint, QfsRetirement *state) {
 }
 
 static int refuse_as_moved(const CopyEndpoint *endpoint, const char *successor) {
-  cli_fail(CLI_CODE_USAGE, "copy: %s: " QFS_MOVED_TO "%s", role_of(endpoint), successor);
+  cli_fail(CLI_CODE_USAGE, "copy: %s: " QFS_MOVED_TO "%s", role_of(endpoint),
+           qfs_successor_name(successor));
   return CLI_USAGE;
 }
 
+/* A name alone would also fit an empty store that has taken the successor's place. */
+static int repeat(CopyMove *move, const char *target_uuid) {
+  const char *successor = move->before.moved_to;
+  if (strcmp(qfs_successor_name(successor), move->name) != 0)
+    return refuse_as_moved(move->source, successor);
+  if (*target_uuid == '\0' || !g_str_has_prefix(successor, target_uuid)) {
+    g_autofree char *revive = revive_command(move);
+    cli_fail(CLI_CODE_USAGE,
+             "copy: the source was moved to %s, but %s; restore the successor, or, unless you have "
+             "erased the source, revive that with: %s",
+             move->name,
+             *target_uuid == '\0' ? "that no longer exists or cannot be read"
+                                  : "what is there now is another store",
+             revive);
+    return CLI_USAGE;
+  }
+  move->is_repeat = TRUE;
+  if (!is_etcd(move->source) && !cli_run.dry_run)
+    mark_nodes(move, successor);
+  return CLI_OK;
+}
+
 int copy_move_begin(CopyMove *move) {
-  QfsRetirement *source = &move->etcd, target = {0};
-  int status = examine(move->source, source);
+  QfsRetirement *source = &move->before, target = {0};
+  int status = examine(move, move->source, source);
   if (status == CLI_OK)
-    status = examine(move->target, &target);
+    status = examine(move, move->target, &target);
   if (status != CLI_OK)
     return status;
-  move->successor = qfs_options_store_name(&move->target->parsed->engine);
+  move->name = qfs_options_store_name(&move->target->parsed->engine);
+  move->shares_etcd = target.may_share_etcd;
   if (*target.moved_to != '\0')
     return refuse_as_moved(move->target, target.moved_to);
-  if (*source->uuid != '\0' && strcmp(source->uuid, target.uuid) == 0) {
+  /* A copy of an embedded store's directory has its ID too. */
+  if (is_etcd(move->source) && strcmp(source->uuid, target.uuid) == 0) {
     cli_fail(CLI_CODE_USAGE, "copy: source and target are the same store");
     return CLI_USAGE;
   }
-  if (*source->moved_to == '\0')
-    return CLI_OK;
-  const gboolean has_target =
-      is_etcd(move->target) ? *target.uuid != '\0' : copy_endpoint_may_exist(move->target);
-  move->is_repeat = has_target && strcmp(source->moved_to, move->successor) == 0;
-  return move->is_repeat ? CLI_OK : refuse_as_moved(move->source, source->moved_to);
+  return *source->moved_to != '\0' ? repeat(move, target.uuid) : CLI_OK;
 }
 
 static gboolean is_within(const char *path, const char *dir) {
@@ -144,6 +222,7 @@ int copy_move_check_nodes(CopyMove *move) {
   g_autoptr(CliStoreInfo) info = cli_info_read(move->source->mounted, &error);
   if (info == NULL)
     return cli_report_for("copy", error);
+  g_strfreev(move->node_dirs);
   move->node_dirs = g_strdupv(info->node_dirs);
   if (is_etcd(move->target))
     return CLI_OK;
@@ -175,37 +254,25 @@ static int fail_as_changed(const char *hosts) {
   return CLI_CONFLICT;
 }
 
-static int retire_in_etcd(CopyMove *move) {
+static int retire_in_etcd(CopyMove *move, const char *successor) {
   copy_endpoint_unmount(move->source); /* Its own session would count as a host. */
-  QfsRetirement retirement = {.successor = move->successor, .revision = move->etcd.revision};
+  QfsRetirement retirement = {.successor = successor, .revision = move->before.revision};
   const int status = ask_etcd(move->source, &retirement);
   if (status != CLI_OK)
     return status;
   if (*retirement.moved_to == '\0')
     return fail_as_changed(retirement.hosts);
-  if (strcmp(retirement.moved_to, move->successor) != 0)
+  if (strcmp(retirement.moved_to, successor) != 0)
     return refuse_as_moved(move->source, retirement.moved_to);
   return CLI_OK;
 }
 
-static gboolean sync_directory(const char *path) {
-  int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const gboolean is_synced = dir >= 0 && fsync(dir) == 0;
-  const int error = errno;
-  cli_fd_replace(&dir, -1);
-  errno = error;
-  return is_synced;
-}
-
 /* A daemon that answers after the marker was written has held the store's lock since before the copy. */
-static int retire_embedded(CopyMove *move) {
+static int retire_embedded(CopyMove *move, const char *successor) {
   const char *store = move->source->store;
   g_autoptr(GError) error = NULL;
-  g_autofree char *path = g_build_filename(store, QFS_MOVED_FILE, NULL),
-                  *text = g_strconcat(move->successor, "\n", NULL);
-  if (!g_file_set_contents_full(path, text, -1,
-                                G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE, 0644,
-                                &error)) {
+  g_autofree char *path = g_build_filename(store, QFS_MOVED_FILE, NULL);
+  if (!qfs_store_write_moved(path, move->before.uuid, successor, &error)) {
     cli_error("copy: the source was not retired: %s", error->message);
     return CLI_FAILED;
   }
@@ -216,13 +283,23 @@ static int retire_embedded(CopyMove *move) {
               path, g_strerror(errno));
     return CLI_UNKNOWN;
   }
+  if (info != NULL)
+    mark_nodes(move, successor);
   copy_endpoint_unmount(move->source);
   return info != NULL ? CLI_OK : fail_as_changed("");
 }
 
 int copy_move_finish(CopyMove *move) {
+  const int status = copy_settings_hand_over(move->target, move->source, move->shares_etcd);
+  if (status != CLI_OK)
+    return status;
+  g_autoptr(GError) error = NULL;
+  g_autoptr(CliStoreInfo) target = cli_info_read(move->target->mounted, &error);
+  if (target == NULL)
+    return cli_report_for("copy: the source was not retired", error);
+  g_autofree char *successor = g_strconcat(target->id, " ", move->name, NULL);
   copy_endpoint_unmount(move->target);
-  return is_etcd(move->source) ? retire_in_etcd(move) : retire_embedded(move);
+  return is_etcd(move->source) ? retire_in_etcd(move, successor) : retire_embedded(move, successor);
 }
 
 /* ---- The report ---- */
@@ -253,19 +330,11 @@ static char *erase_command(const CopyMove *move) {
   return g_string_free(command, FALSE);
 }
 
-static char *revive_command(const CopyEndpoint *source) {
-  g_autofree char *marker =
-      is_etcd(source) ? NULL : g_build_filename(source->store, QFS_MOVED_FILE, NULL);
-  g_autofree char *word =
-      qfs_shell_word(is_etcd(source) ? source->options + strspn(source->options, ",") : marker);
-  return g_strconcat(is_etcd(source) ? "quorumfs takeover -o " : "rm ", word, NULL);
-}
-
 char *copy_move_report(const CopyMove *move, json_t *result) {
-  qfs_json_set_text(result, "moved_to", move->successor);
+  qfs_json_set_text(result, "moved_to", move->name);
   if (cli_run.dry_run && !move->is_repeat)
     return g_strdup("the source would be retired\n");
-  g_autofree char *erase = erase_command(move), *revive = revive_command(move->source);
+  g_autofree char *erase = erase_command(move), *revive = revive_command(move);
   qfs_json_set_text(result, "erase_command", erase);
   qfs_json_set_text(result, "undo_command", revive);
   GString *text = g_string_new("the source is retired; change the mount options on every host\n");
@@ -273,7 +342,7 @@ char *copy_move_report(const CopyMove *move, json_t *result) {
     g_string_append_printf(text, "to erase it:  %s\n", erase);
   const char *bucket = move->source->parsed->engine.etcd.s3_url;
   if (erase != NULL && bucket != NULL) {
-    g_autofree char *folder = g_build_path("/", bucket, move->etcd.uuid, "/", NULL);
+    g_autofree char *folder = g_build_path("/", bucket, move->before.uuid, "/", NULL);
     g_string_append_printf(text, "              and delete the objects below %s\n", folder);
   }
   g_string_append_printf(text, "to revive it: %s\n", revive);

@@ -1,7 +1,8 @@
 /* move.h - the steps that `copy --move` adds to a copy.
  *
- * The source is retired last, in one step, and only if nobody can have changed it since the copy began. A killed
- * command therefore leaves nothing to recover: either the source is still the store, or the target has all of it.
+ * The source is retired last, in one step, and only if nobody can have changed it since the copy began. After a killed
+ * command, either the source is still the store, or the target has all of it. The nodes of an embedded source are
+ * marked after that step, and a repeat adds the marks that are missing.
  *
  * Errors: functions return an exit status and print their own error messages.
  *
@@ -15,16 +16,20 @@
 typedef struct {
   CopyEndpoint *source, *target;
   gboolean is_repeat; /* The source has already been moved to this target. */
-  char *successor;    /* The name of the target. */
-  QfsRetirement etcd; /* A source in etcd, as it was before the copy. */
-  char **node_dirs;   /* Those of an embedded source, or NULL if it was not mounted. */
+  char *name;         /* That of the target. */
+  QfsRetirement
+      before; /* The source before the copy. An embedded one has only `uuid` and `moved_to`. */
+  gboolean shares_etcd; /* Other programs may use the target's etcd. */
+  char *
+      *node_dirs; /* Those of an embedded source. Until it is mounted, only those with a replica. */
 } CopyMove;
 
-/* Refuses stores that are in use, retired or the same. Neither endpoint may have been mounted yet. */
+/* Refuses stores that are in use, retired or the same. Neither endpoint may have been mounted yet.
+ * If this sets `is_repeat`, the move is complete. */
 int copy_move_begin(CopyMove *move);
 /* Checks the places of the target's nodes, when only the source is mounted. */
 int copy_move_check_nodes(CopyMove *move);
-/* Retires the source after a complete copy, and unmounts both stores. */
+/* After a complete copy, passes the settings on, retires the source, and unmounts both stores. */
 int copy_move_finish(CopyMove *move);
 /* Adds the outcome to `result`, and returns it as allocated lines. */
 char *copy_move_report(const CopyMove *move, json_t *result);

@@ -10,7 +10,7 @@ old=$(etcd_options),timeout=60s
 new=${old/\/bucket,//bucket/new,},prefix=/new,encryption_key_file=$work/key
 successor="/new of etcd $etcd_endpoints"
 mount_host a compact=0,etcd_quota=1G,gc_delay=2h && echo blue >a/key && random_bytes 200K | tee large >a/large || exit 1
-quorumfs config -q --force a gc_delay=3h && settings=$(quorumfs config a)
+quorumfs config -q --force a gc_delay=3h
 
 fails_with 2 "mounted by $(hostname):$work/a" "a refusal names the hosts" quorumfs copy --move "$old" "$new"
 unmount_host a && mount_host reader ro
@@ -40,7 +40,8 @@ for change in "echo red >a/key" "rm a/gone" "mv a/here a/there" "chmod 600 a/key
 done
 meanwhile "mount_host a"
 is "$status $(grep -c "mounted by .*$work/a" said)" "3 1" "a host that has only mounted is named"
-echo green >a/key && quorumfs config -q --force a history=24h
+echo green >a/key && quorumfs config -q --force a history=24h tombstone_grace=2h compact=1h
+settings=$(quorumfs config a)
 # This host is frozen until its lease has ended, so the move cannot see it.
 pause_process "${host_pid[a]}" && expire_host a
 
@@ -60,6 +61,13 @@ is "$(cat b/key) $(cmp large b/large && quorumfs config b)" "green $settings" \
   "the new store has every acknowledged write, and the same settings"
 quorumfs umount -q b
 
+again=$(s3_options='' etcd_options),timeout=60s,prefix=/again
+quorumfs mount -q -o store=small b && quorumfs umount -q b && quorumfs copy -q --move small "$again"
+etcd_ctl del --prefix /again/ >/dev/null
+fails_with 2 "no longer exists" "a repeat notices that the target was erased" quorumfs copy --move small "$again"
+quorumfs mount -q -o store=blank b && quorumfs umount -q b && quorumfs copy -q blank "$again"
+fails_with 2 "is another store" "or created again" quorumfs copy --move small "$again"
+
 # A takeover of a store with a bucket takes 45 seconds, so this one has none.
 plain=$(s3_options='' etcd_options),timeout=60s,prefix=/plain
 quorumfs copy -q "$new" "$plain" --decrypt 2>/dev/null &&
@@ -69,6 +77,11 @@ is "$(cat b/key)" green "the printed command revives a store"
 quorumfs config -q --force b compact=1h && quorumfs umount -q b && etcd_ctl put /foreign key >/dev/null
 fails_with 2 "compact=" "an inherited setting does not compact another program's keys" \
   quorumfs copy -q "$plain" "${plain/\/plain//compacts}"
+quorumfs copy -q "$plain" "${plain/\/plain//compacts},compact=0" 2>/dev/null
+result=$(quorumfs copy --json --move "$plain" "${plain/\/plain//compacts}" 2>/dev/null)
+quorumfs mount -q -o "${plain/\/plain//compacts}" b
+is "$(quorumfs config b compact)" 0 "nor does a move into an earlier copy"
+quorumfs umount -q b && bash -c "$(jq -r .undo_command <<<"$result")" >/dev/null
 result=$(quorumfs copy --json --move "$plain" store=second 2>/dev/null)
 ETCDCTL_ENDPOINTS=$(member_url 2) bash -c "$(jq -r .erase_command <<<"$result")" >/dev/null
 is "$(etcd_ctl get --keys-only --prefix /plain/ | xargs)" /plain/format \
