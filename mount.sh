@@ -21,8 +21,8 @@ program=$build/quorumfs
 
 usage() {
   cat <<'END'
-Usage: mount.sh [-o OPTIONS] MOUNTPOINT     mount a store in the background
-       mount.sh -u MOUNTPOINT               unmount it
+Usage: mount.sh [--create] [-o OPTIONS] MOUNTPOINT   mount a store in the background
+       mount.sh -u MOUNTPOINT                        unmount it
        mount.sh --help
 
 Installs missing packages, builds quorumfs in build/, mounts the store, and returns
@@ -42,6 +42,7 @@ Options for -o, separated by commas (for all options: build/quorumfs mount --hel
   engine=etcd,endpoints=URL+URL+URL
                 keep the store in etcd, shared by several machines (fs/doc/etcd.md)
 Each of the last two installs further packages and builds a module.
+--create makes a new store, and fails if it exists. Only a store in etcd needs it.
 
 Exit status: 0 mounted or already mounted, 1 failure, 2 usage error or missing packages.
 END
@@ -118,6 +119,7 @@ unmount() {
 }
 
 options=()
+create=()
 mountpoint=
 mode=mount
 while [ $# -gt 0 ]; do
@@ -132,6 +134,7 @@ while [ $# -gt 0 ]; do
     shift
     ;;
   -o*) options+=(-o "${1#-o}") ;;
+  --create) create=(--create) ;;
   -u) mode=unmount ;;
   --)
     shift
@@ -153,6 +156,7 @@ done
 
 if [ "$mode" = unmount ]; then
   [ "${#options[@]}" -eq 0 ] || fail "-u cannot be combined with -o; see mount.sh --help"
+  [ "${#create[@]}" -eq 0 ] || fail "-u cannot be combined with --create; see mount.sh --help"
   unmount "$mountpoint"
 fi
 problem=$(check_fuse) || fail "$problem"
@@ -165,4 +169,4 @@ done
 [ "$engine" != etcd ] || modules+=(etcd)
 packages_require build "${modules[@]/#/module-}" || exit 2
 build_program
-QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"
+QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --reuse "${create[@]}" "${options[@]}" -- "$mountpoint"

@@ -208,6 +208,8 @@ class Embedded(Side):
         self.start_engine()
         if has_tree:
             self.adopt_copy()
+        else:
+            self.create()
         self.mount()
 
     def mount(self) -> None:
@@ -215,6 +217,9 @@ class Embedded(Side):
 
     def start_engine(self) -> None:
         self.environment["OPTIONS"] = f"store={self.data}"
+
+    def create(self) -> None:
+        """Creates an empty store. The embedded engine does that when it is mounted."""
 
     def adopt_copy(self) -> None:
         """Makes a copy of a store an ordinary store. The embedded engine needs nothing for that."""
@@ -259,6 +264,9 @@ class OverEtcd(Embedded):
         member = EtcdMember(str(self.data), None)
         self.start_helper(member)
         self.environment["OPTIONS"] = "engine=etcd,endpoints=" + member.urls[0]
+
+    def create(self) -> None:
+        self.shell("$QFS with -o $OPTIONS true")  # The build of --before may lack `mount --create`.
 
     def adopt_copy(self) -> None:
         self.shell("$QFS takeover -o $OPTIONS")

@@ -38,6 +38,10 @@ class Host(peers.Quorumfs):
         super().__init__(work, build)
         self.options = options
 
+    def start(self):
+        peers.run(os.path.join(self.build, "quorumfs"), "with", "-o", self.options, "true")  # This creates the store.
+        super().start()
+
     def counts(self):
         """Returns the number of requests that this host has sent to etcd, and the number of etcd's commits."""
         time.sleep(1.5)  # Wait until the daemon has refreshed its cached status.

@@ -262,6 +262,7 @@ host_shows() { [ "$(host_status "$1" "$2")" = true ]; }
 
 # mount_is_refused OPTIONS PART NAME: checks that the mount exits with status 2 and a one-line error that contains PART.
 mount_is_refused() { fails_with 2 "$2" "$3" "$QUORUMFS" mount -f -o "$1" "$mnt"; }
+creation_is_refused() { fails_with 2 "$2" "$3" "$QUORUMFS" mount -f --create -o "$1" "$mnt"; }
 
 # shown_by_host NAME: prints the host's command line, mount options, status and log. None of them may contain a secret.
 shown_by_host() {

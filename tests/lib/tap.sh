@@ -271,14 +271,22 @@ mount_store() {
   # A test that relies on an atomic `>` sets overwrite_wait to outlast any stall of the machine.
   options+=${overwrite_wait:+,overwrite_wait=$overwrite_wait}${1:+,$1}
   ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|snapshot_interval=\w+|faults)//g' <<<"$options")
+  local logged
+  logged=$(cat "$work/log" 2>/dev/null | wc -c)
+  start_daemon -o "$options" && return
+  # A store in etcd is created only on request. Earlier versions neither know the flag nor ask for it.
+  tail -c "+$((logged + 1))" "$work/log" | grep -q ' mount --create ' && start_daemon --create -o "$options" && return
+  diag "the daemon does not serve: $(tail -5 "$work/log")"
+  return 1
+}
+
+start_daemon() { # ARGUMENT-OF-MOUNT...
   : >"$work/out"
-  "$QUORUMFS" mount -f -o "$options" "$mnt" >"$work/out" 2>>"$work/log" 9>&- &
+  "$QUORUMFS" mount -f "$@" "$mnt" >"$work/out" 2>>"$work/log" 9>&- &
   daemon=$!
   echo "$daemon" >>"$work/pids"
   within 120 serves_or_died
-  serves && return
-  diag "the daemon does not serve: $(tail -5 "$work/log")"
-  return 1
+  serves
 }
 
 serves_or_died() { serves || dead "$daemon"; }

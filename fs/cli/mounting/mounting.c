@@ -393,7 +393,8 @@ static int already_mounted(const CliMountRequest *flags, const QfsOptions *optio
   const gboolean known = daemon != NULL;
   const char *store = known ? daemon->store : NULL;
   const gboolean is_entry = flags->is_for_mount8 && satisfies_entry(options, store, point->path);
-  const gboolean is_reused = known && flags->reuse && is_same_store(options, store);
+  const gboolean is_reused =
+      known && flags->reuse && !flags->create && is_same_store(options, store);
   const char *difference = is_entry || is_reused ? find_key_difference(options, point->path) : NULL;
   if (difference != NULL) {
     cli_fail(CLI_CODE_BUSY,
@@ -486,11 +487,11 @@ void cli_warn_unsupported(const QfsOptions *options) {
     cli_fail(CLI_CODE_WARNING, "%s", (const char *)options->warnings->pdata[i]);
 }
 
-/* Returns the advice for a store that mount(8) does not find. Its command has the same options, because
- * some of them take effect only on a new store. */
+/* Returns the advice for a store that this mount does not find and may not create. Its command has the
+ * same options, because some of them take effect only on a new store. */
 static char *advise_creation(const CliMountRequest *flags, const QfsOptions *options,
                              const char *path) {
-  static const char *const omitted[] = {"store", "existing", "ro", "rw", NULL};
+  static const char *const omitted[] = {"store", "existing", "ro", "rw", "stale_reads", NULL};
   g_autoptr(GPtrArray) kept = g_ptr_array_new_with_free_func(g_free);
   if (!options->is_etcd)
     g_ptr_array_add(kept, qfs_options_escape("store=", options->engine.store));
@@ -507,10 +508,30 @@ static char *advise_creation(const CliMountRequest *flags, const QfsOptions *opt
   g_autofree char *list = g_strjoinv(",", (char **)kept->pdata), *word = qfs_shell_word(list),
                   *program = qfs_shell_program(), *point = qfs_shell_word(path);
   return g_strdup_printf(
-      "mount(8) does not create a store, so check %s, or create a new store with: "
-      "%s mount -o %s %s",
-      options->is_etcd ? "the prefix and the endpoints" : "the path and that its disk is mounted",
+      "%s, or create a new, empty store with: %s mount --create -o %s %s",
+      options->is_etcd ? "check the prefix, the endpoints and that etcd has its data"
+                       : "mount(8) creates none, so check the path and that its disk is mounted",
       program, word, point);
+}
+
+/* Decides whether this mount may or must create its store. Every host has the options of a store in
+ * etcd, so such a store is created only on request, and by the commands that mount it for themselves. */
+static gboolean decide_on_creation(const CliMountRequest *flags, QfsOptions *options,
+                                   const char *path) {
+  QfsEngineConfig *engine = &options->engine;
+  if (flags->create) {
+    engine->must_be_new = TRUE;
+    if (!engine->existing && !engine->is_read_only)
+      return TRUE;
+    cli_fail(CLI_CODE_USAGE, "--create and the option %s cannot be used together",
+             engine->existing ? "existing" : "ro");
+    return FALSE;
+  }
+  const gboolean needs_flag = options->is_etcd && !options->is_for_one_command;
+  if (needs_flag || (flags->is_for_mount8 && !options->ephemeral))
+    options->creation_advice = advise_creation(flags, options, path);
+  engine->existing |= flags->existing || options->creation_advice != NULL;
+  return TRUE;
 }
 
 int cli_mount_at(const CliMountRequest *flags, const char *given) {
@@ -525,10 +546,9 @@ int cli_mount_at(const CliMountRequest *flags, const char *given) {
     return CLI_USAGE;
   if (!parse_options(flags, options, path, &error))
     return usage_error(error);
-  if (flags->is_for_mount8 && !options->ephemeral)
-    options->creation_advice = advise_creation(flags, options, path);
-  options->engine.existing |= flags->existing || options->creation_advice != NULL;
   options->is_for_one_command = flags->out_child != NULL;
+  if (!decide_on_creation(flags, options, path))
+    return CLI_USAGE;
   g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, !flags->is_for_mount8, &error);
   if (point == NULL)
     return usage_error(error);

@@ -9,7 +9,7 @@
 
 typedef struct {
   char **lists; /* The arguments of all -o options. */
-  gboolean foreground, reuse;
+  gboolean foreground, reuse, create;
   gboolean is_for_mount8; /* See cli_mount_for_mount8. */
   gboolean existing;
   QfsSettings initial; /* See cli_mount_for_command. */

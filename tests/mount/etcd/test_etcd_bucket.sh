@@ -14,22 +14,24 @@ server=s3+${s3_url%/bucket}
 chunks=s3=$server/bucket/a/folder,s3_cacert=$certs/ca.crt
 signed=$chunks,s3_region=eu-test-1,s3_key_file=$work/s3.key
 
-mount_is_refused "$etcd,s3=$server/bucket,s3_key_file=$work/s3.key" s3_cacert= \
+creation_is_refused "$etcd,s3=$server/bucket,s3_key_file=$work/s3.key" s3_cacert= \
   "mount refuses an object store with an untrusted certificate"
-mount_is_refused "$etcd,$chunks" "s3_key_file=" "mount fails without S3 credentials"
-mount_is_refused "$etcd,$signed,s3_key_file=$work/missing" "s3_key_file: " "a missing key file is named by its option"
-mount_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
+creation_is_refused "$etcd,$chunks" "s3_key_file=" "mount fails without S3 credentials"
+creation_is_refused "$etcd,$signed,s3_key_file=$work/missing" "s3_key_file: " \
+  "a missing key file is named by its option"
+creation_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
 for slip in 'lasting : secret' '"lasting:secret"' 'lasting:"secret"'; do
   echo "$slip" >"$work/wrong"
-  mount_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "without quotes or spaces" "mount blames the key file $slip"
+  creation_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "without quotes or spaces" \
+    "mount blames the key file $slip"
 done
 sed -i 's/.*/\xef\xbb\xbf & \r/' "$work/s3.key" # The mounts below ignore a byte-order mark and surrounding spaces.
-mount_is_refused "$etcd,$signed,s3=$server/absent" "does not exist" "mount fails if the bucket does not exist"
+creation_is_refused "$etcd,$signed,s3=$server/absent" "does not exist" "mount fails if the bucket does not exist"
 echo 1 403 AccessDenied >"$work/fault"
-mount_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
+creation_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
 while read -r status code advice; do
   echo "1 $status $code" >"$work/fault"
-  mount_is_refused "$etcd,$signed" "$advice" "mount explains the error $code"
+  creation_is_refused "$etcd,$signed" "$advice" "mount explains the error $code"
 done <<EOF
 301 PermanentRedirect check the host in s3=
 307 TemporaryRedirect check the host in s3=

@@ -33,7 +33,7 @@ is "$(grep -c "quorumfs config" <<<"$warning")" 5 "the mount warns of each and n
 has "$(config b --dry-run history=1h 2>&1)" "in the trash" "config says what a shorter history would discard"
 passes "the trash is intact" "$QUORUMFS" undelete "$work/b/deleted"
 "$QUORUMFS" umount "$work/b" >/dev/null
-"$QUORUMFS" mount -q -o "$(etcd_options),prefix=/new,history=0,etcd_quota=64M" "$work/b"
+"$QUORUMFS" mount -q --create -o "$(etcd_options),prefix=/new,history=0,etcd_quota=64M" "$work/b"
 is "$(config b history) $(config b etcd_quota)" "0 64M" "the mount that creates a store saves them"
 random_bytes 1M >"$work/b/large"
 within 120 host_shows b '.db_used_bytes > 1000000'

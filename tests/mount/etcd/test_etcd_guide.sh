@@ -113,6 +113,6 @@ within 120 ctl endpoint health --cluster || exit 1
 eval "$(grep '^options+\?=' "$top/$guide")"
 # shellcheck disable=SC2154 # The guide sets $options.
 passes "the restored cluster can be taken over" ssh 10.0.0.1 quorumfs takeover -o "$options"
-is "$(ssh 10.0.0.2 "quorumfs mount -q -o $options,existing /mnt/kv && cat /mnt/kv/colour")" green \
+is "$(ssh 10.0.0.2 "quorumfs mount -q -o $options /mnt/kv && cat /mnt/kv/colour")" green \
   "it has the value of the backup"
 finish

@@ -98,7 +98,7 @@ unmount_host a
 # ---- keys and ciphers that cannot be used ----
 
 head -c 32 /dev/zero | base64 >"$work/other"
-mount_is_refused "$(etcd_options),prefix=/zero,encryption_key_file=$work/other" "consists of zeros" \
+creation_is_refused "$(etcd_options),prefix=/zero,encryption_key_file=$work/other" "consists of zeros" \
   "a new store refuses a key of zeros"
 is "$(etcd_ctl get --prefix /zero/)" "" "the store is then not created"
 # An earlier version could create such a store. The text after the UUID is the key's check value (format.md).
@@ -112,6 +112,6 @@ unmount_host zero
 
 preload nocipher.so
 key_is_refused "$work/key" "GnuTLS refuses the cipher" "a mount fails with a message if the library refuses the cipher"
-mount_is_refused "$(etcd_options),prefix=/new,$keyed" "FIPS" "so does one that would create a store"
+creation_is_refused "$(etcd_options),prefix=/new,$keyed" "FIPS" "so does one that would create a store"
 is "$(etcd_ctl get --prefix /new/)" "" "it has created nothing"
 finish

@@ -10,15 +10,13 @@ note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
 fails_with 2 "endpoints=" "engine=etcd without endpoints= is refused" "$QUORUMFS" mount -o engine=etcd "$work/none"
 fails_with 2 "does not apply" "nodes= is refused with engine=etcd" "$QUORUMFS" mount -o "$options,nodes=3" "$work/none"
-fails_with 2 "no store exists" "the option 'existing' fails if etcd has no store" \
-  "$QUORUMFS" mount -o "$options,existing" "$work/none"
 fails_with 2 "no store exists" "copy fails if etcd has no source store" "$QUORUMFS" copy "$options" "store=$work/none"
 ln -s "$QUORUMFS" "$work/mount.fuse.quorumfs"
-fails_with 1 "create a new store with: " "mount(8) creates no store in etcd" \
+fails_with 1 " mount --create -o " "mount(8) creates no store in etcd" \
   "$work/mount.fuse.quorumfs" etcd "$mnt" -o "$options"
 passes "the refused commands create no directory" test ! -e "$work/none"
 
-said=$(cd "$work" && "$QUORUMFS" mount -o "$options,password_file=password" "$mnt" 2>&1)
+said=$(cd "$work" && "$QUORUMFS" mount --create -o "$options,password_file=password" "$mnt" 2>&1)
 note_daemon
 has "$said" "new store in /quorumfs of etcd $etcd_endpoints" "mount prints the prefix and endpoints of the new store"
 has "$said" "compacts the history of the whole etcd cluster" "it says that the store compacts the cluster"

@@ -19,14 +19,14 @@ mounts prefix=/d/e/g "nor are those of several"
 # The keys lie before, between and after the stores. A key named "format" does not make a store.
 for key in '!first' /b /b0 /c/format /d/e/key //x last $'\xff\xff'; do
   etcd_ctl put "$key" x >/dev/null && before=$(contents) || exit 1
-  mount_is_refused "$(options prefix=/new)" "add compact=5m to allow that, or compact=0" \
+  creation_is_refused "$(options prefix=/new)" "add compact=5m to allow that, or compact=0" \
     "no store is created beside the key ${key@Q}"
   is "$(contents)" "$before" "the refused mount has changed neither etcd nor the bucket"
   etcd_ctl del "$key" >/dev/null
 done
 
 etcd_ctl put $'/app/two\nlines' x >/dev/null
-mount_is_refused "$(options prefix=/new)" '"/app/two\nlines"' "the error names a key, on one line"
+creation_is_refused "$(options prefix=/new)" '"/app/two\nlines"' "the error names a key, on one line"
 mounts prefix=/b "an existing store is mounted as before"
 is_empty "$(saved_compact /b)" "and keeps its default"
 for choice in 0 5m; do
@@ -38,5 +38,5 @@ is "$(saved_compact /chosen5m)" 5m "the choice is saved"
 add_users >/dev/null || exit 1
 mounts prefix=/quorumfs "a user who may read only the prefix creates a store"
 etcd_ctl role grant-permission files --prefix readwrite / >/dev/null
-mount_is_refused "$(options prefix=/new)" /app/two "a user who may read a part of the other keys must choose"
+creation_is_refused "$(options prefix=/new)" /app/two "a user who may read a part of the other keys must choose"
 finish

@@ -11,10 +11,10 @@ keys_below() { etcd_ctl get --prefix "$1/" --keys-only | grep -c .; }
 create /a/b || exit 1
 keys=$(keys_below /a) objects=$(count_objects)
 for prefix in /a/b/c /a/b/c/d/ /a/b/data/other; do
-  mount_is_refused "$options,$(own_place $prefix)" "inside the prefix /a/b/ of another store" \
+  creation_is_refused "$options,$(own_place $prefix)" "inside the prefix /a/b/ of another store" \
     "a store inside another is refused: $prefix"
 done
-mount_is_refused "$options,$(own_place /a)" "of another store" "a store around another is refused"
+creation_is_refused "$options,$(own_place /a)" "of another store" "a store around another is refused"
 is "$(keys_below /a) $(count_objects)" "$keys $objects" "the refused mounts left nothing in etcd or the bucket"
 passes "a prefix that only begins like another is accepted" \
   "$QUORUMFS" with -o "$options,$(own_place /a/bc)" true

@@ -20,7 +20,7 @@ begin() { # NAME ARGUMENT...
 }
 begin a mount -q -o "$options" "$work/a"
 begin foreign mount -q -o "$options,s3=s3+$s3_url/foreign" "$work/foreign"
-begin new mount -q -o "$options,prefix=/new" "$work/new"
+begin new mount -q --create -o "$options,prefix=/new" "$work/new"
 begin takeover takeover -o "$options"
 wait "${commands[@]}"
 for name in a foreign; do host_status $name .pid >>"$work/pids"; done

@@ -13,7 +13,7 @@ follow() { # HEADING [SED-SCRIPT]
     ETCDCTL_KEY=$certs/root.key ETCDCTL_COMMAND_TIMEOUT=60s bash -ec "$(recipe "$1" | sed "${2-}")"
 }
 
-quorumfs mount -q -o "$options" ~/kv && echo blue >~/kv/colour || exit 1
+quorumfs mount -q --create -o "$options" ~/kv && echo blue >~/kv/colour || exit 1
 passes "a host gets read-only access" follow "Give a host read-only access"
 is "$(cat ~/web/colour) $(host_status web .read_only_user)" "blue true" "it reads the store, and may not write"
 quorumfs umount -q ~/web
@@ -35,7 +35,7 @@ is "$(existing ~/kv.key && etcd_ctl get --keys-only --prefix /secrets/)" /secret
 passes "no secret has reached etcd's files" not grep -rqa -e swordfish -e hunter2 "$etcd_dir/m1"
 quorumfs umount -q ~/secrets
 
-quorumfs mount -q -o "$options,prefix=/builds" ~/builds || exit 1
+quorumfs mount -q --create -o "$options,prefix=/builds" ~/builds || exit 1
 passes "a store gets a lower quota" follow "Keep one store from filling a shared cluster" s/1G/24M/
 fill() { for i in {1..100}; do head -c 1M /dev/urandom | quorumfs put -q ~/builds/"$i" - || return; done; }
 has "$(fill 2>&1)" "No space left" "it is refused before etcd is full"

@@ -30,9 +30,9 @@ for path in "\"$store\"" "'$store'" '“'"$store"'”' $'\xef\xbb\xbf'"$store" "
 done
 refuses "give the plain path" "a node's path in quotes is refused" "$helper" "$store" "$mnt" -o "node1=\"$work/node\""
 refuses "ends in white space" "a carriage return does not select a new store" "$helper" "$store"$'\r' "$mnt"
-refuses "mount -o store=$work/srv/kv $mnt" "a relative source creates no store" "$helper" srv/kv "$mnt"
-refuses "mount -o store=$work/kv $mnt" "nor does store= in fstab" "$helper" kv "$mnt" -o store=kv
-refuses "does not create a store" "nor does an empty directory" "$helper" "$work/first" "$mnt" -o existing
+refuses "mount --create -o store=$work/srv/kv $mnt" "a relative source creates no store" "$helper" srv/kv "$mnt"
+refuses "mount --create -o store=$work/kv $mnt" "nor does store= in fstab" "$helper" kv "$mnt" -o store=kv
+refuses "mount(8) creates none" "nor does an empty directory" "$helper" "$work/first" "$mnt" -o existing
 refuses "not an absolute path" "a relative HOME gives no default store" env HOME=home "$QUORUMFS" mount "$mnt"
 is "$(ls -A . home)" "$(printf '.:\n%s\n\nhome:' "$before")" "the refused mounts create nothing"
 is_empty "$(ls -A first)" "the empty directory stays empty"

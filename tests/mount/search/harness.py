@@ -118,7 +118,15 @@ class Mount:
 
     def try_start(self, **environment):
         """Returns whether the store was mounted."""
-        command = QUORUMFS, "mount", "-f", "-o", self.options, self.path
+        self.log.touch()
+        logged = self.log.stat().st_size
+        if self.start_daemon([], environment):
+            return True
+        is_absent_from_etcd = b" mount --create " in self.log.read_bytes()[logged:]
+        return is_absent_from_etcd and self.start_daemon(["--create"], environment)
+
+    def start_daemon(self, flags, environment):
+        command = QUORUMFS, "mount", "-f", *flags, "-o", self.options, self.path
         with open(self.log, "a") as log, open(WORK / "pids", "a") as pids:
             self.daemon = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, env=os.environ | environment)
             print(self.daemon.pid, file=pids)  # The test's watchdog can then end a hang.
