@@ -4,13 +4,14 @@ import os
 import shutil
 import time
 
+from harness import QUORUMFS, must
 from pairs.changes import check_previous
 from pairs.refusals import has_foreign_link, has_succeeded
 from pairs.steps import NAMES, step
 from pairs.trees import CONTENT, EXACT, below, describe, expiring, files, hard_linked, is_direct, kind_of, moved
 from pairs.trees import overlap, part, public, require_same, without
 from pairs.world import ROOT, acting_as, wait_until
-from verdict import require
+from verdict import expect, require
 
 TAR = 'mkdir "$2" && tar --xattrs -cC "$1" . | tar --xattrs --xattrs-include="*" -xC "$2"'
 
@@ -115,6 +116,13 @@ def clone(world, way, source, target):
 # ---- The store ----
 
 
+def mirror_of(world):
+    """Returns the mount of the store into which `copy` copies. It is empty at first."""
+    if not world.mirror:
+        (world.mirror,) = world.mount_new_store(f"mirror{next(world.serial)}")
+    return world.mirror
+
+
 def write_later(world, path):
     """Writes a value in a later millisecond than any before, which is how two stores order their changes."""
     wait_until(time.time() + 0.002)
@@ -123,10 +131,10 @@ def write_later(world, path):
 
 def check_merge(world, name):
     """Changes the key in both stores. The later change must win, unless a crash has put a clock ahead."""
-    mirrored = world.mirror / "top" / name
+    mirrored = world.mirror.path / "top" / name
     write_later(world, world.top / name)
     later = write_later(world, mirrored)
-    result = world.run("copy", "--merge", world.root, world.mirror)
+    result = world.run("copy", "--merge", world.root, world.mirror.path)
     if has_succeeded(world, result, {"target-differs": world.was_killed}, is_atomic=False):
         require(mirrored.read_text() == later, "the earlier change wins a merge", name)
     write_later(world, world.top / name)  # The next copy finds no change of the mirror's own.
@@ -135,10 +143,34 @@ def check_merge(world, name):
 @step(arguments=lambda draw: [draw.one("", "", draw.name("file"))])
 def copy(world, name):
     """Updates a mirror of the store. If `name` is a file, both stores then change it."""
-    if not world.mirror:
-        (mount,) = world.mount_new_store(f"mirror{next(world.serial)}")
-        world.mirror = mount.path
-    has_succeeded(world, world.run("copy", world.root, world.mirror))
-    require_same("the mirror", describe(world.mirror / "top"), world.before, EXACT)
+    mirror = mirror_of(world)
+    has_succeeded(world, world.run("copy", world.root, mirror.path))
+    require_same("the mirror", describe(mirror.path / "top"), world.before, EXACT)
     if kind_of(world.before, name) == "file" and name not in hard_linked(world.before):
         check_merge(world, name)
+
+
+@step()
+def move(world):
+    """Moves the store into its mirror, and revives it. Later steps need the history that it had before."""
+    source, mirror = world.hosts[0], mirror_of(world)
+    must(QUORUMFS, "config", mirror.path, "tombstone_grace=2d")
+    settings = must(QUORUMFS, "config", world.root)
+    for mount in [*world.hosts, mirror]:
+        mount.unmount()
+    # The world's copy of the program has no etcd engine.
+    result = world.run_program(QUORUMFS, "copy", "--json", "--move", source.options, mirror.options)
+    require(result.status == 0, "a move fails", result.errors)
+    mirror.start()
+    require_same("the successor", describe(mirror.path / "top"), world.before, EXACT)
+    expect("the settings of the successor", must(QUORUMFS, "config", mirror.path), settings)
+
+    require(not source.try_start(), "a retired store can be mounted")
+    source.kill()
+    require(f"was moved to {result.json()['moved_to']}" in source.log.read_text(), "a mount names no successor")
+    search_path = os.pathsep.join([os.path.dirname(QUORUMFS), os.environ["PATH"]])
+    must("sh", "-c", result.json()["undo_command"], env=os.environ | {"PATH": search_path})
+    for host in world.hosts:
+        host.start()
+    world.events_read = 0
+    require_same("the revived store", world.tree(), world.before, EXACT)
