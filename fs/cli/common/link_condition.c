@@ -21,7 +21,12 @@ gboolean cli_refuse_link_condition(const char *path, const QfsKeyAction *action)
   if (action->kind != QFS_KEY_DELETE || !action->has_condition || lstat(path, &st) != 0 ||
       S_ISREG(st.st_mode) || timestamp_of_key(path) != action->if_timestamp)
     return FALSE;
-  if (S_ISLNK(st.st_mode))
+  if (S_ISLNK(st.st_mode) && action->if_timestamp == 0)
+    cli_refuse(CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
+               "%s: this symbolic link leads to no key, but the link itself exists; 'quorumfs get "
+               "--json --recursive' of the directory shows its timestamp",
+               path);
+  else if (S_ISLNK(st.st_mode))
     cli_refuse(
         CLI_CODE_NOT_A_KEY, CLI_REASON_WRONG_TYPE,
         "%s: this is a symbolic link, but the given timestamp is its target's; 'quorumfs get "
