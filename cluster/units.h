@@ -48,3 +48,8 @@ char *qfs_range_describe(const QfsRange *range);
 /* Returns `value` as newly allocated text with the largest unit that represents it exactly, so
  * that qfs_range_parse returns the same value. */
 char *qfs_unit_format(QfsUnit unit, guint64 value);
+
+/* Returns the ending of an English noun that follows `count`. */
+static inline const char *qfs_plural(guint64 count) {
+  return count == 1 ? "" : "s";
+}

@@ -3,6 +3,7 @@
 
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/own_mount.h"
+#include "storage/os/plain_file.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -31,18 +32,13 @@ static QfsMount *find_view(const char *pid, guint minor, const char *source) {
   return NULL;
 }
 
-static gboolean is_below(const char *path, const char *dir) {
-  const gsize len = strlen(dir);
-  return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0');
-}
-
 /* Returns the process's working or root directory if it is inside the mount, and otherwise NULL. */
 static char *directory_in(const char *pid, const QfsMount *view) {
   static const char *const names[] = {"cwd", "root"};
   for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
     g_autofree char *link = g_build_filename("/proc", pid, names[i], NULL);
     g_autofree char *path = g_file_read_link(link, NULL);
-    if (path != NULL && is_below(path, view->path))
+    if (path != NULL && qfs_path_is_within(path, view->path))
       return g_steal_pointer(&path);
   }
   return NULL;

@@ -4,6 +4,7 @@
 #include "cluster/embedded/runtime/store_recovery.h"
 #include "storage/os/owner.h"
 #include "storage/os/plain_file.h"
+#include "storage/os/sync_switch.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,13 +20,10 @@ void qfs_store_set_errno_error(GError **error, const char *what, const char *pat
 }
 
 gboolean qfs_store_sync_dir(const char *path, GError **error) {
-  const int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const gboolean ok = fd >= 0 && (!qfs_sqlite_replica_syncs() || fsync(fd) == 0);
-  if (!ok)
-    qfs_store_set_errno_error(error, "sync", path, errno);
-  if (fd >= 0)
-    close(fd);
-  return ok;
+  if (qfs_sync_directory(path))
+    return TRUE;
+  qfs_store_set_errno_error(error, "sync", path, errno);
+  return FALSE;
 }
 
 gboolean qfs_store_make_dirs(QfsStore *store, const char *path, GError **error) {

@@ -142,11 +142,6 @@ static gboolean may_be_there(const QfsStoreConf *copy, guint i) {
           (*label.store == '\0' || strcmp(label.store, copy->uuid) == 0));
 }
 
-static gboolean is_below(const char *path, const char *dir) {
-  const gsize len = strlen(dir);
-  return strncmp(path, dir, len) == 0 && path[len] == '/';
-}
-
 static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy) {
   places->noatime = copy->noatime && (places->noatime || places->nodes == 0);
   places->nodes = copy->nodes;
@@ -161,7 +156,8 @@ static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy)
     if (listed == NULL || strcmp(listed, known) == 0 || qfs_holds_replica(known) ||
         !may_be_there(copy, i))
       continue;
-    char **place = copy->is_moved && !is_below(listed, dir) ? &places->refused[i] : &places->at[i];
+    char **place =
+        copy->is_moved && !qfs_path_is_within(listed, dir) ? &places->refused[i] : &places->at[i];
     if (*place != NULL && !qfs_holds_replica(listed))
       continue;
     g_free(*place);

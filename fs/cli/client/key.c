@@ -3,6 +3,7 @@
 
 #include "fs/cli/client/explain.h"
 #include "fs/cli/client/own_locks.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,9 +12,7 @@
 /* ---- Checks ---- */
 
 gboolean cli_is_within(const char *path, const char *dir) {
-  const gsize len = strlen(dir);
-  const gboolean is_root = len == 0 || strcmp(dir, "/") == 0;
-  return is_root || (g_str_has_prefix(path, dir) && (path[len] == '/' || path[len] == '\0'));
+  return qfs_path_is_within(path, dir);
 }
 
 gboolean cli_key_check_reserved(const char *key, const char *path, GError **error) {

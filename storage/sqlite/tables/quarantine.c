@@ -13,6 +13,7 @@
 #include "storage/os/owner.h"
 #include "storage/os/plain_file.h"
 #include "storage/os/side_file.h"
+#include "storage/os/sync_switch.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -109,18 +110,10 @@ char *qfs_replica_begin_replacement(const char *dir, GError **error) {
   return qfs_replica_clear_place(dir, "replica.new", error) ? new_dir(dir) : NULL;
 }
 
-static gboolean sync_directory(const char *dir) {
-  const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const gboolean ok = fd >= 0 && (!qfs_sqlite_replica_syncs() || fsync(fd) == 0);
-  if (fd >= 0)
-    close(fd);
-  return ok;
-}
-
 /* Deletes one file of the replica, and makes the deletion durable. */
 static gboolean remove_live(const char *dir, const char *suffix) {
   g_autofree char *path = live_path(dir, suffix);
-  return g_unlink(path) == 0 ? sync_directory(dir) : errno == ENOENT;
+  return g_unlink(path) == 0 ? qfs_sync_directory(dir) : errno == ENOENT;
 }
 
 /* Moves the new database into place, once the old one is gone. The old WAL must not be applied to
@@ -138,7 +131,7 @@ static gboolean put_new_in_place(const char *dir) {
     g_rename(new_file, file);
   }
   qfs_replica_cancel_replacement(dir);
-  return sync_directory(dir);
+  return qfs_sync_directory(dir);
 }
 
 gboolean qfs_replica_replace_database(const char *dir, GError **error) {
