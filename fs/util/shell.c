@@ -40,6 +40,20 @@ char *qfs_shell_word(const char *text) {
   return g_string_free(g_string_append_c(word, '\''), FALSE);
 }
 
+char *qfs_shell_portable_word(const char *text) {
+  if (is_showable(text) || g_str_has_suffix(text, "\n"))
+    return qfs_shell_word(text);
+  GString *word = g_string_new("\"$(printf '");
+  for (const char *at = text; *at != '\0'; at++) {
+    const gboolean begins_option = at == text && *at == '-';
+    if (g_ascii_isprint(*at) && strchr("'%\\", *at) == NULL && !begins_option)
+      g_string_append_c(word, *at);
+    else
+      g_string_append_printf(word, "\\%03o", (guchar)*at);
+  }
+  return g_string_free(g_string_append(word, "')\""), FALSE);
+}
+
 char *qfs_shell_path(const char *path) {
   g_autofree char *operand = g_strconcat(*path == '-' ? "./" : "", path, NULL);
   return qfs_shell_word(operand);

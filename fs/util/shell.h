@@ -8,6 +8,9 @@
  * UTF-8: other bytes are escaped inside $'...'. A shell without that notation, such as dash, reads
  * a different word, but runs no part of it. The caller frees the result. */
 char *qfs_shell_word(const char *text);
+/* Like qfs_shell_word, for a command that a program may pass to /bin/sh. It uses "$(printf ...)" in place of
+ * $'...', unless `text` ends in a newline, which that would drop. */
+char *qfs_shell_portable_word(const char *text);
 /* Like qfs_shell_word, for a path that a command must not take for an option. */
 char *qfs_shell_path(const char *path);
 /* Returns a shell word that runs this program. It is "quorumfs" if that name finds this

@@ -8,22 +8,37 @@
 
 #define DEFAULT_COMPACT "5m"
 
-static void append_option(GString *text, const char *option, const char *value) {
-  g_autofree char *word = qfs_shell_word(value);
-  g_string_append_printf(text, "%s %s ", option, word);
+/* Returns a word for `text` that every shell knows. That cannot end in a newline, so `ending` replaces one. */
+static char *quote(const char *text, const char *ending) {
+  if (!g_str_has_suffix(text, "\n"))
+    return qfs_shell_portable_word(text);
+  g_autofree char *start = g_strndup(text, strlen(text) - 1),
+                  *equivalent = g_strconcat(start, ending, NULL);
+  return qfs_shell_portable_word(equivalent);
+}
+
+static char *quote_directory(const char *path) {
+  g_autofree char *operand = g_strconcat(*path == '-' ? "./" : "", path, NULL);
+  return quote(operand, "\n/");
 }
 
 char *apply_operands(const ApplyOptions *options, const char *from, gboolean forces) {
   GString *text = g_string_new(NULL);
-  if (from != NULL)
-    append_option(text, "--from", from);
-  for (char **pattern = options->excluded; pattern != NULL && *pattern != NULL; pattern++)
-    append_option(text, "--exclude", *pattern);
+  if (from != NULL) {
+    g_autofree char *word = quote_directory(from);
+    g_string_append_printf(text, "--from %s ", word);
+  }
+  for (char **pattern = options->excluded; pattern != NULL && *pattern != NULL; pattern++) {
+    g_autofree char *word = quote(*pattern, "[\n]");
+    g_string_append_printf(text, "--exclude %s ", word);
+  }
+  if (options->publishes)
+    g_string_append(text, "--publish ");
   if (options->copies_modes)
     g_string_append(text, "--perms ");
   if (forces)
     g_string_append(text, "--force ");
-  g_autofree char *path = qfs_shell_path(options->path);
+  g_autofree char *path = quote_directory(options->path);
   return g_string_free(g_string_append(text, path), FALSE);
 }
 
@@ -80,6 +95,7 @@ ApplyUndo apply_prepare_undo(const Apply *apply) {
   ApplyOptions options = apply->options;
   /* The command may be run elsewhere, or after a link has changed. */
   options.path = apply->top->absolute;
+  options.publishes = FALSE;
   g_autofree char *at = qfs_shell_word(undo.at),
                   *operands = apply_operands(&options, NULL, undo_needs_force(apply));
   undo.command = g_strdup_printf("quorumfs apply --at %s %s", at, operands);

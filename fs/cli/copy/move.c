@@ -9,6 +9,7 @@
 #include "fs/daemon/mountpoint.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
+#include "storage/os/sync_switch.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -82,15 +83,6 @@ static int ask_etcd_in_child(const CopyEndpoint *endpoint, QfsRetirement *out) {
 
 /* ---- The marks of an embedded store ---- */
 
-static gboolean sync_directory(const char *path) {
-  int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const gboolean is_synced = dir >= 0 && fsync(dir) == 0;
-  const int error = errno;
-  cli_fd_replace(&dir, -1);
-  errno = error;
-  return is_synced;
-}
-
 /* Returns the directories of the store's replicas. state->uuid is empty if it has none. */
 static char **read_marks(const CopyEndpoint *endpoint, QfsRetirement *state) {
   char **dirs =
@@ -113,7 +105,7 @@ static void mark_nodes(const CopyMove *move, const char *successor) {
   for (char **dir = dirs; *dir != NULL; dir++) {
     g_autofree char *path = g_build_filename(*dir, QFS_NODE_MOVED_FILE, NULL);
     g_autoptr(GError) error = NULL;
-    if (!qfs_store_write_moved(path, uuid, successor, &error) || !sync_directory(*dir))
+    if (!qfs_store_write_moved(path, uuid, successor, &error) || !qfs_sync_directory(*dir))
       cli_warn("copy: cannot mark the node in %s as retired: %s", *dir,
                error != NULL ? error->message : g_strerror(errno));
   }
@@ -123,15 +115,15 @@ static void mark_nodes(const CopyMove *move, const char *successor) {
 static char *revive_command(const CopyMove *move) {
   const CopyEndpoint *source = move->source;
   if (is_etcd(source)) {
-    g_autofree char *word = qfs_shell_word(source->options + strspn(source->options, ","));
+    g_autofree char *word = qfs_shell_portable_word(source->options + strspn(source->options, ","));
     return g_strconcat("quorumfs takeover -o ", word, NULL);
   }
   GString *command = g_string_new("rm -f");
   for (char **dir = move->node_dirs; *dir != NULL; dir++) {
-    g_autofree char *word = qfs_shell_path(*dir);
+    g_autofree char *word = qfs_shell_portable_word(*dir);
     g_string_append_printf(command, " %s/" QFS_NODE_MOVED_FILE, word);
   }
-  g_autofree char *word = qfs_shell_path(source->store);
+  g_autofree char *word = qfs_shell_portable_word(source->store);
   g_string_append_printf(command, " %s/" QFS_MOVED_FILE, word);
   return g_string_free(command, FALSE);
 }
@@ -277,7 +269,7 @@ static int retire_embedded(CopyMove *move, const char *successor) {
     return CLI_FAILED;
   }
   g_autoptr(CliStoreInfo) info = cli_info_read(move->source->mounted, NULL);
-  if ((info == NULL && unlink(path) != 0) || !sync_directory(store)) {
+  if ((info == NULL && unlink(path) != 0) || !qfs_sync_directory(store)) {
     cli_error("copy: it is unknown whether the source was retired (%s: %s); delete that file, and "
               "run the command again",
               path, g_strerror(errno));
@@ -313,17 +305,18 @@ static char *erase_command(const CopyMove *move) {
     const char *prefix = move->source->parsed->engine.etcd.prefix;
     g_autofree char *names = g_build_filename(prefix, "fs/", NULL),
                     *data = g_build_filename(prefix, "data/", NULL),
-                    *names_word = qfs_shell_word(names), *data_word = qfs_shell_word(data);
+                    *names_word = qfs_shell_portable_word(names),
+                    *data_word = qfs_shell_portable_word(data);
     /* The successor may have the same prefix in another cluster. */
     g_autofree char *endpoints = g_strjoinv(",", move->source->parsed->engine.etcd.endpoints),
-                    *word = qfs_shell_word(endpoints),
+                    *word = qfs_shell_portable_word(endpoints),
                     *deletion =
                         g_strconcat("ETCDCTL_ENDPOINTS=", word, " etcdctl del --prefix", NULL);
     return g_strdup_printf("%s %s && %s %s", deletion, names_word, deletion, data_word);
   }
   GString *command = g_string_new("rm -r");
   for (char **dir = move->node_dirs; *dir != NULL; dir++) {
-    g_autofree char *word = qfs_shell_path(*dir);
+    g_autofree char *word = qfs_shell_portable_word(*dir);
     g_string_append_printf(command, " %s/replica.*",
                            word); /* The directory may hold other files too. */
   }

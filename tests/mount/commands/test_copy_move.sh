@@ -46,6 +46,8 @@ nodes_of() { echo "node1=$work/$1/node-1,node2=$work/$1/node-2,node3=$work/$1/no
 is "$(value_in "elsewhere,$(nodes_of old)")" "quorumfs: this store was moved to $work/new" \
   "the nodes name the successor without the store's directory"
 fails_with 2 "was moved to $work/new" "also to a move" quorumfs copy --move "store=elsewhere,$(nodes_of old)" store=third
+cp old/node-1/replica.moved new/node-1
+is "$(value_in new)" red "a node's mark stops no other store"
 cp -a old/moved marker && bash -c "$(jq -r .undo_command <<<"$result")"
 is "$(value_in old)" blue "the printed command revives the source"
 mv marker old/moved && touch old/node-1/other && bash -c "$(jq -r .erase_command <<<"$result")"
