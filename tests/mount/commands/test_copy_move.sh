@@ -45,7 +45,8 @@ rm -r new && mv aside new
 nodes_of() { echo "node1=$work/$1/node-1,node2=$work/$1/node-2,node3=$work/$1/node-3"; }
 is "$(value_in "elsewhere,$(nodes_of old)")" "quorumfs: this store was moved to $work/new" \
   "the nodes name the successor without the store's directory"
-fails_with 2 "was moved to $work/new" "also to a move" quorumfs copy --move "store=elsewhere,$(nodes_of old)" store=third
+fails_with 2 "was moved to $work/new" "also to a move" \
+  quorumfs copy --move "store=elsewhere,$(nodes_of old)" store=third
 cp old/node-1/replica.moved new/node-1
 is "$(value_in new)" red "a node's mark stops no other store"
 cp -a old/moved marker && bash -c "$(jq -r .undo_command <<<"$result")"
@@ -65,7 +66,7 @@ mount_at store=other
 is "$(quorumfs config "$mnt")" "$theirs" "a move that fails leaves the target's settings alone"
 quorumfs umount -q "$mnt" && quorumfs copy -q --move changing store=earlier,scrub_interval=2h
 mount_at store=earlier
-is "$(quorumfs config "$mnt")" "$settings" "an earlier copy gets the source's present settings, unless it is given others"
+is "$(quorumfs config "$mnt")" "$settings" "an earlier copy gets the source's settings, unless it is given others"
 quorumfs umount -q "$mnt"
 
 create spread ",node2=$work/disk" && quorumfs umount -q "$mnt"
@@ -78,7 +79,8 @@ export top work
 follow() { HOME=$work bash -ec "$(guide=operations.md recipe "$1")"; }
 mnt=$work/kv create guide && follow "Copy a store" &>/dev/null && echo later >kv/key
 passes "the guide's recipe follows a plain copy" follow "Replace a store with its copy"
-is "$(cat kv/key) $(cut -d ' ' -f 4- guide/moved)" "later $work/kv-copy" "the mount point then has the copy, with the last write"
+is "$(cat kv/key) $(cut -d ' ' -f 4- guide/moved)" "later $work/kv-copy" \
+  "the mount point then has the copy, with the last write"
 quorumfs umount -q kv
 
 # The command is killed before each call that a move adds, and before the end of each daemon.
