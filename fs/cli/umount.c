@@ -175,7 +175,7 @@ static int report_unrecorded_losses(const QfsMount *mount, gboolean is_unmounted
 }
 
 /* Unmounts, retrying briefly while the mount is busy, because programs such as df(1) hold it for
- * a short time. If only `quorumfs watch` processes still use the mount after that, they are
+ * a short time. If only `quorumfs watch` and `sync` processes still use the mount after that, they are
  * asked to exit. */
 static gboolean unmount_with_retries(const QfsMount *mount, gboolean lazy, GError **error) {
   const char *path = mount->path;

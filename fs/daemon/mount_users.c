@@ -131,12 +131,15 @@ static char *list_users(char *(*find_use)(const char *pid, guint minor), guint m
   return named > 0 ? g_string_free(g_steal_pointer(&out), FALSE) : NULL;
 }
 
-/* Returns TRUE if the process's command line is `quorumfs watch`. A copy of the program under
+/* Returns TRUE if the process's command line is `quorumfs watch` or `quorumfs sync`. A copy of the program under
  * another name is not recognized. */
 static gboolean is_watcher(const char *pid) {
   g_autofree char *text = read_of(pid, "cmdline");
   g_autofree char *program = text != NULL && *text != '\0' ? g_path_get_basename(text) : NULL;
-  return g_strcmp0(program, "quorumfs") == 0 && strcmp(text + strlen(text) + 1, "watch") == 0;
+  if (g_strcmp0(program, "quorumfs") != 0)
+    return FALSE;
+  const char *command = text + strlen(text) + 1;
+  return strcmp(command, "watch") == 0 || strcmp(command, "sync") == 0;
 }
 
 gboolean qfs_mount_end_watchers(guint minor) {

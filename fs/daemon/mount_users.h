@@ -17,7 +17,7 @@
  * visible. */
 char *qfs_mount_users(guint minor);
 
-/* Sends the signal QFS_WATCH_END to every `quorumfs watch` process that uses the mount with the
+/* Sends the signal QFS_WATCH_END to every `quorumfs watch` or `sync` process that uses the mount with the
  * device number 0:`minor`, provided that no other process uses that mount. Returns FALSE if
  * another process uses the mount, if there is no watch process, or if one could not be signaled. */
 gboolean qfs_mount_end_watchers(guint minor);

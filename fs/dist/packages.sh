@@ -88,6 +88,7 @@ system       debootstrap          has_command debootstrap
 system,release dpkg-dev           has_command dpkg-shlibdeps
 system       nfs-ganesha          has_command ganesha.nfsd
 system       nfs-ganesha-vfs      has_ganesha_vfs
+system       nginx-light          has_command nginx
 full,system  nodejs               has_command node
 system       npm                  has_command npm
 system,bench postgresql           has_command pg_createcluster
@@ -227,6 +228,7 @@ packages_disable_services() {
     case $package in
     etcd-server) service=etcd ;;
     glusterfs-server) service=glusterd ;;
+    nginx-light) service=nginx ;;
     nfs-ganesha | postgresql | prometheus | redis-server) service=$package ;;
     *) continue ;;
     esac

@@ -60,8 +60,8 @@ function __quorumfs_arguments
         case 'mount -o' 'mount --options' 'with -o' 'with --options' 'takeover -o' 'takeover --options'
             __quorumfs_mount_options $token
             return
-        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' \
-            'watch --batch' '* --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' \
+        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' '* --exec' 'watch --since' 'watch --debounce' \
+            '* --batch' 'sync --check' '* --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' \
             '* --ttl' '* --count' '* --delay' '* --exclude' 'lock -w' 'lock --timeout' 'put --mode' 'import --index'
             return
     end
@@ -100,7 +100,7 @@ function __quorumfs_arguments
         case 'takeover*'
         case 'with*'
             __fish_complete_subcommand --fcs-skip=2
-        case '*0' 'apply*' copy1 snapshot1 snapshot2
+        case '*0' 'apply*' sync1 copy1 snapshot1 snapshot2
             __fish_complete_directories $token
     end
 end

@@ -86,7 +86,7 @@ _quorumfs() {
   import) specs+=('1:directory:_directories' '2:file:_files') ;;
   diff) specs+=('1:snapshot:' '*:path:_files') ;;
   get | undelete) specs+=('*:key:_files') ;;
-  copy) specs+=('1:source:_directories' '2:target:_directories') ;;
+  copy | sync) specs+=('1:source:_directories' '2:target:_directories') ;;
   takeover) ;;
   lock) specs+=('(-)1:key:_files' '2:command:_command_names -e' '*:argument:_files') ;;
   with) specs+=('(-)1:command:_command_names -e' '*::argument:_normal') ;;

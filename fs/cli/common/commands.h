@@ -20,6 +20,7 @@ int cli_partition(int argc, char **argv);
 int cli_gc(int argc, char **argv);
 int cli_scrub(int argc, char **argv);
 int cli_watch(int argc, char **argv);
+int cli_sync(int argc, char **argv);
 int cli_lock(int argc, char **argv);
 int cli_top(int argc, char **argv);
 int cli_with(int argc, char **argv);

@@ -1,6 +1,7 @@
 /* value.c - keeps values in memory or in a temporary file. See value.h. */
 #include "fs/cli/input/value.h"
 
+#include "fs/cli/client/descriptor.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "storage/os/plain_file.h"
@@ -77,6 +78,11 @@ void cli_value_discard_last(CliValue *value) {
     lseek(spool, (off_t)spool_size, SEEK_SET);
   }
   *value = (CliValue){0};
+}
+
+void cli_values_discard_all(void) {
+  cli_fd_replace(&spool, -1);
+  memory_bytes = spool_size = 0;
 }
 
 void cli_values_stay_in_memory(void) {

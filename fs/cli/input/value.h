@@ -1,7 +1,7 @@
 /* value.h - the values that a command holds until it has checked all of its input.
  *
  * The first few megabytes stay in memory. The rest waits in an unnamed temporary file, which lasts until the
- * process exits. If that file cannot be created, all small values stay in memory.
+ * process exits or calls cli_values_discard_all. If that file cannot be created, all small values stay in memory.
  *
  * Threading: call these functions from the main thread only.
  */
@@ -22,6 +22,8 @@ CliValue cli_value_of(GBytes *bytes);
 gboolean cli_value_grow(CliValue *value, gconstpointer data, gsize len);
 /* Gives up the value that has grown last, and resets it to {0}. */
 void cli_value_discard_last(CliValue *value);
+/* Frees the space of all values, none of which may be read again. */
+void cli_values_discard_all(void);
 /* Keeps the later values off the disk, because they belong to an encrypted store. */
 void cli_values_stay_in_memory(void);
 /* The CliValueReader (client/change.h) of a CliValue. */

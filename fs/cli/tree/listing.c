@@ -19,6 +19,7 @@ CliListing *cli_listing_new(const char *path, const char *const *excluded) {
   CliListing *listing = g_new(CliListing, 1);
   *listing = (CliListing){.path = path,
                           .excluded = excluded,
+                          .consequence = "it cannot be compared",
                           .files = g_ptr_array_new_with_free_func(listed_free),
                           .by_key = g_hash_table_new(qfs_str_hash, g_str_equal),
                           .hashing = XXH3_createState()};

@@ -43,7 +43,7 @@ static gboolean check_visible(const Scan *scan, const CliListed *file) {
 
 static gboolean fail_at(const Scan *scan, const char *key, int error) {
   g_autofree char *path = g_build_filename(scan->listing->path, key, NULL);
-  cli_fail_errno(path, error, "it cannot be compared");
+  cli_fail_errno(path, error, scan->listing->consequence);
   return FALSE;
 }
 

@@ -212,6 +212,7 @@ COMMANDS = {
     ),
     "top": Command([OUTSIDE], [(READS, nothing, ["-n", "1", "-d", "100ms", MOUNT])], has_json=False),
     "watch": Command([OUTSIDE], []),  # See check_watch.
+    "sync": Command([OUTSIDE, f"{WORK}/local"], [(CHANGES, with_key, ["--once", MOUNT, f"{WORK}/local"])]),
     "gc": Command([OUTSIDE], [(DISCARDS, with_tombstones, [MOUNT]), (DISCARDS, with_history, ["--history", MOUNT])]),
     "scrub": Command([OUTSIDE], [(CHANGES, all_up, [MOUNT])]),
     "copy": Command(

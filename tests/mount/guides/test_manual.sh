@@ -33,6 +33,8 @@ is "$(cat ~/kv/bank/{a,b} ~/kv/new/port)" 990101080 "txn and import store their 
 mkdir checkout && echo 81 >checkout/port
 try apply session
 is "$(cat ~/kv/app/port) $(jq -r '.entries[0].value' "$work/said")" "81 990" "apply stores, and session reads"
+try sync
+is "$(cat ~/app-copy/current/port)" 81 "sync publishes a copy"
 try delete status config top
 
 mkdir ~/kv/notes

@@ -254,7 +254,7 @@ class Trial(harness.Trial):
             expect("ln", outcome(os.link, self.at(old), self.at(new)), "EMLINK" if file.deadline else None)
             if not file.deadline:
                 self.model.tree[new] = file
-                # fs/cli/watch/watch.c: names that were not looked up count as a loss.
+                # fs/cli/watching/watching.c: names that were not looked up count as a loss.
                 file.was_linked = self.model.has_linked = self.follower.may_lose_events = True
 
     def cp(self, old, new):

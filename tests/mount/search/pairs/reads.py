@@ -7,9 +7,9 @@ import os
 from harness import ETCD_OPTIONS
 from pairs.refusals import has_succeeded
 from pairs.steps import NAMES, step
-from pairs.trees import ATTRIBUTES, CONTENT, EXACT, File, Text, describe, require_same
-from pairs.world import acting_as, mounted
-from verdict import expect, require
+from pairs.trees import ATTRIBUTES, CONTENT, EXACT, File, Text, describe, files, require_same
+from pairs.world import SECOND_USER, acting_as, mounted
+from verdict import expect, outcome, require
 
 LISTED = (*CONTENT, "expires")
 
@@ -63,6 +63,31 @@ def read_replicas(world, name):
     if has_succeeded(world, result):
         newest = max((int(node["timestamp"] or 0), node["holds"]) for node in result.json()["nodes"])
         expect("the newest replica", newest, (int(file.timestamp), "value"))
+
+
+def readable_files(world, top):
+    """Returns the files of the tree that the second user can read below `top`."""
+    names = [name for name, file in world.before.items() if file.kind == "file"]
+    with acting_as(SECOND_USER):
+        return [name for name in names if os.access(top / name, os.R_OK, effective_ids=True)]
+
+
+@step()
+def sync(world):
+    """The local copy has the tree's content, and its files have the same readers as their keys."""
+    local = world.home / f"local-{world.user}"
+    local.mkdir(0o755, exist_ok=True)
+    os.chown(local, world.user, world.user)
+    published = outcome(os.readlink, local / "current")
+    with world.hindered():
+        result = world.run("sync", "--once", world.top, local, user=world.user)
+    hidden = unreadable_names(world)
+    if result.status != 0:
+        expect("the copy after a refusal", outcome(os.readlink, local / "current"), published)
+    if has_succeeded(world, result, {"empty-source": not files(world.before)}, is_possible=not hidden):
+        require(not hidden, "sync publishes a tree without permission", hidden)
+        require_same(world.label, describe(local / "current"), world.before, CONTENT)
+        expect("the readable copies", readable_files(world, local / "current"), readable_files(world, world.top))
 
 
 def read_plainly(world, name):

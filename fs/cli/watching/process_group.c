@@ -1,5 +1,5 @@
 /* process_group.c - the job control for one command. See process_group.h. */
-#include "fs/cli/watch/process_group.h"
+#include "fs/cli/watching/process_group.h"
 
 #include "fs/cli/client/path.h"
 #include "fs/cli/common/child.h"
@@ -132,7 +132,9 @@ static void replace_closed_terminal(void) {
   }
 }
 
-gboolean cli_process_group_run(char **argv, char **env, GError **error) {
+gboolean cli_process_group_run(const char *command, const char *directory, char **env,
+                               GError **error) {
+  const char *argv[] = {"/bin/sh", "-c", command, NULL};
   sigset_t blocked, before;
   GPid leader;
   prctl(PR_SET_CHILD_SUBREAPER, 1); /* Members that outlive their parent can then be awaited. */
@@ -140,8 +142,9 @@ gboolean cli_process_group_run(char **argv, char **env, GError **error) {
   replace_closed_terminal();
   block_signals(&blocked, &before);
   const gboolean has_succeeded =
-      g_spawn_async(NULL, argv, env, G_SPAWN_LEAVE_DESCRIPTORS_OPEN | G_SPAWN_DO_NOT_REAP_CHILD,
-                    enter_own_group, GINT_TO_POINTER(getpid()), &leader, error) &&
+      g_spawn_async(directory, (char **)argv, env,
+                    G_SPAWN_LEAVE_DESCRIPTORS_OPEN | G_SPAWN_DO_NOT_REAP_CHILD, enter_own_group,
+                    GINT_TO_POINTER(getpid()), &leader, error) &&
       g_spawn_check_wait_status(supervise(leader, &blocked), error);
   signal(SIGCHLD, SIG_IGN); /* A service that the command has started must not become a zombie. */
   sigprocmask(SIG_SETMASK, &before, NULL);

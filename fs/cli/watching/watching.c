@@ -1,5 +1,5 @@
-/* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
- * changes as they are acknowledged, or runs a command for each, or for each burst.
+/* watching.c - reads .quorumfs/events (see events.h), and prints changes as they are acknowledged, or runs
+ * a command for each, or for each burst. See watching.h. The options are those of `quorumfs watch`.
  *
  * With --batch, the command also runs during steady changes. A failed run is retried after a second, and
  * then at doubling intervals of up to a minute; a new change replaces the retry. --exclude ignores a
@@ -14,7 +14,8 @@
  * the token of a quiet path does not become too old. With --debounce, any change other than put and
  * attr first releases those that are pending.
  */
-#include "cluster/units.h"
+#include "fs/cli/watching/watching.h"
+
 #include "fs/cli/client/author.h"
 #include "fs/cli/client/events.h"
 #include "fs/cli/client/explain.h"
@@ -23,14 +24,12 @@
 #include "fs/cli/client/rpc.h"
 #include "fs/cli/common/arguments.h"
 #include "fs/cli/common/child.h"
-#include "fs/cli/common/commands.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
 #include "fs/cli/common/output.h"
-#include "fs/cli/common/store_choice.h"
-#include "fs/cli/watch/debounce.h"
-#include "fs/cli/watch/process_group.h"
-#include "fs/cli/watch/watched_path.h"
+#include "fs/cli/watching/debounce.h"
+#include "fs/cli/watching/process_group.h"
+#include "fs/cli/watching/watched_path.h"
 #include "fs/control/events.h"
 #include "fs/daemon/mount_users.h"
 #include "fs/util/snapshot_name.h"
@@ -44,7 +43,6 @@
 #include <unistd.h>
 
 #define READ_BYTES 65536
-#define DEBOUNCE_RANGE (&(const QfsRange){QFS_UNIT_MILLISECONDS, 1, 24 * 3600 * 1000})
 /* With --since, a new token is printed after this many unrelated changes, or after this many bytes
  * of them, because long paths displace the last token from the daemon's log sooner. */
 #define PROGRESS_LINES 1000
@@ -53,8 +51,10 @@
 #define RETRY_MAX_US G_TIME_SPAN_MINUTE
 
 typedef struct {
-  const char *root; /* The mount point. */
-  char *command;    /* Shell command to run for each change, or NULL to print the changes. */
+  const char *root;    /* The mount point. */
+  const char *command; /* Shell command to run for each change, or NULL to print the changes. */
+  CliWatchAction on_batch;
+  gpointer data;
   CliWatchedPath *path;
   char **excluded;       /* The patterns of --exclude, or NULL. */
   gboolean has_switched; /* Set once an event may have changed where the path leads. */
@@ -142,7 +142,7 @@ static char *token_of(const QfsEventsPosition *position) {
                          position->lines);
 }
 
-static gboolean parse_token(const char *token, QfsEventsPosition *out) {
+gboolean cli_watch_parse_token(const char *token, QfsEventsPosition *out) {
   g_auto(GStrv) parts = g_strsplit(token, "-", 2);
   return g_strv_length(parts) == 2 && strlen(parts[0]) == 16 &&
          g_ascii_string_to_unsigned(parts[0], 16, 1, G_MAXUINT64, &out->log, NULL) &&
@@ -184,6 +184,12 @@ static gboolean is_excluded(const Watch *watch, const char *key) {
 static gboolean is_ignored(const Watch *watch, const Line *line) {
   return !is_loss(line) && is_excluded(watch, line->key) &&
          (line->new_key == NULL || is_excluded(watch, line->new_key));
+}
+
+/* Returns TRUE if the event may have changed who can reach the path, and that matters to the watch. */
+static gboolean changes_access(const Watch *watch, const Line *line) {
+  return watch->on_batch != NULL && strcmp(line->kind, "attr") == 0 &&
+         cli_is_within(watch->path->key, line->key);
 }
 
 /* Returns TRUE if the event affects a symbolic link on the way, or may have put one there. */
@@ -247,9 +253,7 @@ static gboolean spawn_command(const Watch *watch, const Line *line, GError **err
   env = g_environ_setenv(env, "QUORUMFS_NEW_PATH", new_path, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_TIMESTAMP", line->timestamp, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_TOKEN", line->token, TRUE);
-  char shell[] = "/bin/sh", option[] = "-c";
-  char *argv[] = {shell, option, watch->command, NULL};
-  return cli_process_group_run(argv, env, error);
+  return cli_process_group_run(watch->command, NULL, env, error);
 }
 
 /* Runs the command for `line`. A change whose paths do not fit in the environment counts as lost.
@@ -301,6 +305,8 @@ static gboolean report(Watch *watch, Line *line, const char *text) {
   watch->left--;
   watch->unrelated_lines = watch->unrelated_bytes = 0;
   line->token = current_token(watch);
+  if (watch->on_batch != NULL)
+    return watch->on_batch(watch->path->given, watch->data);
   if (watch->command != NULL)
     return run_command(watch, line);
   if (watch->resumes && !cli_run.json)
@@ -312,7 +318,7 @@ static gboolean report(Watch *watch, Line *line, const char *text) {
 
 static int fail(int error) {
   const CliCode code = cli_code(error);
-  cli_fail(code, "watch: %s",
+  cli_fail(code, "%s: %s", cli_run.command,
            code == CLI_CODE_NOT_MOUNTED ? "the store was unmounted" : g_strerror(error));
   return CLI_FAILED;
 }
@@ -433,8 +439,8 @@ static gboolean take_line(Watch *watch, const char *text) {
   if (watch->left == 0 || !parse_line(text, &line))
     return TRUE;
   const gboolean switches = may_switch(watch->path, &line);
-  const gboolean is_related =
-      switches || (affects(&line, watch->path->key) && !is_ignored(watch, &line));
+  const gboolean is_related = switches || changes_access(watch, &line) ||
+                              (affects(&line, watch->path->key) && !is_ignored(watch, &line));
   const gboolean keeps_names = strcmp(line.kind, "put") == 0 || strcmp(line.kind, "attr") == 0;
   const gboolean waits = is_related && !switches && watch->debounces && keeps_names;
   /* The position advances afterwards, so that the tokens of pending events precede this one. */
@@ -546,7 +552,7 @@ static void note_unmount(int number) {
   is_unmounting = 1;
 }
 
-static void handle_unmount_signal(void) {
+void cli_watch_defer_unmount_signal(void) {
   const struct sigaction action = {.sa_handler = note_unmount};
   sigset_t set;
   sigemptyset(&set);
@@ -575,18 +581,23 @@ static gint64 idle_time_us(const Watch *watch) {
   return polls ? MIN(idle_us, CLI_WATCHED_PATH_POLL_US) : idle_us;
 }
 
+static gboolean only_prints(const Watch *watch) {
+  return watch->command == NULL && watch->on_batch == NULL;
+}
+
 /* Returns the descriptor whose closing ends the watch, or -1. A command is still of use after its user has
  * logged out. isatty(3) would fail for a terminal that has been closed already. */
 static int output_of(const Watch *watch) {
   struct stat st;
   const gboolean is_terminal = fstat(STDOUT_FILENO, &st) == 0 && S_ISCHR(st.st_mode);
-  return watch->command != NULL && is_terminal ? -1 : STDOUT_FILENO;
+  return !only_prints(watch) && is_terminal ? -1 : STDOUT_FILENO;
 }
 
 static int end_without_output(const Watch *watch) {
-  if (watch->command == NULL)
+  if (only_prints(watch))
     return CLI_OK;
-  cli_fail(CLI_CODE_FAILED, "watch: standard output was closed, so the command no longer runs");
+  cli_fail(CLI_CODE_FAILED, "%s: standard output was closed, so the command no longer runs",
+           cli_run.command);
   return CLI_FAILED;
 }
 
@@ -627,9 +638,10 @@ static int open_events(const CliStore *store, gboolean resumes, QfsEventsPositio
   const int fd = cli_events_open(store, &error);
   if (fd < 0) {
     if (error->code == EBUSY)
-      cli_fail(CLI_CODE_BUSY, "watch: too many processes are already watching the store");
+      cli_fail(CLI_CODE_BUSY, "%s: too many processes are already watching the store",
+               cli_run.command);
     else
-      cli_report_for("watch", error);
+      cli_report_for(cli_run.command, error);
     return -1;
   }
   if (ioctl(fd, QFS_IOCTL_EVENTS_START, position) == 0)
@@ -654,100 +666,47 @@ static void warn_if_missing(const CliPath *path) {
     cli_note("watch: %s/%s does not exist yet", path->store->path, path->key);
 }
 
-int cli_watch(int argc, char **argv) {
-  g_autofree char *count = NULL, *command = NULL, *since = NULL, *debounce = NULL, *batch = NULL;
-  g_auto(GStrv) excluded = NULL;
-  const GOptionEntry entries[] = {
-      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
-      {"exec", 0, 0, G_OPTION_ARG_FILENAME, &command, "run a shell command for each change",
-       "COMMAND"},
-      {"batch", 0, 0, G_OPTION_ARG_FILENAME, &batch,
-       "run or print at the start and after each burst", "DURATION"},
-      {"exclude", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &excluded,
-       "ignore matching names and all below them", "GLOB"},
-      {"since", 0, 0, G_OPTION_ARG_FILENAME, &since,
-       "resume after TOKEN, or start 'now'; fail at a gap", "TOKEN"},
-      {"debounce", 0, 0, G_OPTION_ARG_FILENAME, &debounce,
-       "merge a file's changes until it is quiet", "DURATION"},
-      {NULL, 0, 0, 0, NULL, NULL, NULL},
-  };
-  static const CliUsage usage = {
-      .arguments = "[PATH]",
-      .summary = "Print each change to PATH or below it. The default is the whole store.\n\n"
-                 "  TIME TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY\n"
-                 "  TIME TIMESTAMP rename|link KEY<tab>NEW-KEY\n"
-                 "  TIME 0 lost N      (N changes were missed)",
-      .description = "With --exec, $QUORUMFS_CHANGE and $QUORUMFS_PATH describe the change.\n"
-                     "To reload a service, use --batch 500ms --exec ./reload.\n",
-      .min = 0,
-      .max = 1,
-  };
-  int status = CLI_USAGE;
-  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
-  if (arguments == NULL)
-    return status;
-  guint64 left = G_MAXUINT64;
-  if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &left, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "watch: --count %s: expected a positive integer", count);
-    return CLI_USAGE;
-  }
-  if (command != NULL && *command == '\0') {
-    cli_fail(CLI_CODE_USAGE, "watch: --exec: the command is empty");
-    return CLI_USAGE;
-  }
-  if (batch != NULL && (since != NULL || debounce != NULL)) {
-    cli_fail(CLI_CODE_USAGE, "watch: --batch cannot be combined with --since or --debounce");
-    return CLI_USAGE;
-  }
-  if (!cli_check_excluded(excluded))
-    return CLI_USAGE;
-  const char *quiet = batch != NULL ? batch : debounce;
-  guint64 quiet_ms = 0;
-  if (!cli_parse_range(batch != NULL ? "batch" : "debounce", DEBOUNCE_RANGE, quiet, &quiet_ms))
-    return CLI_USAGE;
-  QfsEventsPosition position = {0};
-  if (since != NULL && strcmp(since, "now") != 0 && !parse_token(since, &position)) {
-    cli_fail(CLI_CODE_USAGE, "watch: --since %s: expected the token of a change, or 'now'", since);
-    return CLI_USAGE;
-  }
-  g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_READS);
-  if (watched == NULL)
-    return CLI_USAGE;
-  g_autoptr(CliPath) found = cli_find(watched, CLI_PATH_FOLLOW);
+int cli_watch_run(const CliWatchOptions *options) {
+  g_assert(options->on_batch == NULL || options->batches);
+  g_autoptr(CliPath) found = cli_find(options->path, CLI_PATH_FOLLOW);
   if (found == NULL)
     return CLI_FAILED;
-  handle_unmount_signal();
+  cli_watch_defer_unmount_signal();
   cli_child_obey_signals_as_init();
-  const int fd = open_events(found->store, since != NULL, &position);
+  QfsEventsPosition position = options->position;
+  const int fd = open_events(found->store, options->resumes, &position);
   if (fd < 0)
     return CLI_FAILED;
-  g_autoptr(CliWatchedPath) path = cli_watched_path_new(watched, found);
+  g_autoptr(CliWatchedPath) path = cli_watched_path_new(options->path, found);
   /* A link may have been switched before the events were opened. */
   if (!cli_watched_path_resolve(path)) {
     close(fd);
     return CLI_FAILED;
   }
-  warn_if_missing(found);
+  if (options->on_batch == NULL)
+    warn_if_missing(found);
   g_autofree char *root = g_strdup(found->store->path);
   /* `quorumfs umount` ends only a watch that has nothing but the events open. */
   g_clear_pointer(&found, cli_path_free);
-  g_autoptr(CliDebounce) pending = cli_debounce_new((gint64)quiet_ms * 1000);
+  g_autoptr(CliDebounce) pending = cli_debounce_new((gint64)options->quiet_ms * 1000);
   Watch watch = {.root = root,
-                 .command = command,
+                 .command = options->command,
+                 .on_batch = options->on_batch,
+                 .data = options->data,
                  .path = path,
-                 .excluded = excluded,
+                 .excluded = options->excluded,
                  .debounce = pending,
-                 .debounces = debounce != NULL,
-                 .batches = batch != NULL,
-                 .resumes = since != NULL,
+                 .debounces = options->debounces,
+                 .batches = options->batches,
+                 .resumes = options->resumes,
                  .position = position,
-                 .left = left,
+                 .left = options->count,
                  .out = g_string_new(NULL)};
-  if (g_strcmp0(since, "now") == 0) {
+  if (options->prints_first_token) {
     g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
     report_progress(&watch, time);
   }
-  status = flush(&watch) ? run(&watch, fd) : CLI_FAILED;
+  const int status = flush(&watch) ? run(&watch, fd) : CLI_FAILED;
   g_string_free(watch.out, TRUE);
   close(fd);
   return status;

@@ -1,6 +1,6 @@
 /* debounce.c - the pending events of a watch, in the order of each of their two deadlines. See
  * debounce.h. */
-#include "fs/cli/watch/debounce.h"
+#include "fs/cli/watching/debounce.h"
 
 #include "storage/record/hash.h"
 

@@ -1,9 +1,10 @@
 /* watched_path.c - follows the symbolic links in the path of a watch. See watched_path.h. */
-#include "fs/cli/watch/watched_path.h"
+#include "fs/cli/watching/watched_path.h"
 
 #include "fs/cli/client/events.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
+#include "fs/cli/common/output.h"
 #include "storage/record/hash.h"
 
 #include <errno.h>
@@ -130,8 +131,8 @@ static gboolean check_visible(const CliWatchedPath *path) {
   if (hidden == NULL || cli_events_are_unfiltered(path->top))
     return TRUE;
   cli_fail(CLI_CODE_DENIED,
-           "watch: %s: Permission denied; you may not list %s, so its changes are hidden from you",
-           path->given, hidden);
+           "%s: %s: Permission denied; you may not list %s, so its changes are hidden from you",
+           cli_run.command, path->given, hidden);
   return FALSE;
 }
 
@@ -143,8 +144,8 @@ gboolean cli_watched_path_resolve(CliWatchedPath *path) {
   if (error != 0 && error != ENOENT && error != ENOTDIR && error != EACCES)
     return TRUE;
   if (key_in(path, resolved->absolute) == NULL) {
-    cli_fail(CLI_CODE_FAILED, "watch: %s now leads to %s, which is outside the watched store",
-             path->given, resolved->absolute);
+    cli_fail(CLI_CODE_FAILED, "%s: %s now leads to %s, which is outside the watched store",
+             cli_run.command, path->given, resolved->absolute);
     return FALSE;
   }
   path->has_missed_switch |= is_switched_outside(path);

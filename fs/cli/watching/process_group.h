@@ -6,11 +6,12 @@
 
 #include <glib.h>
 
-/* Runs the NULL-terminated `argv` with the environment `env` and without standard input, and waits
- * for it. A command that prompts at the terminal gets the terminal until it ends.
+/* Runs the shell command in `directory` with the environment `env`, either of which is inherited if it is NULL,
+ * and waits for it. It has no standard input, but a command that prompts at the terminal gets the terminal until it ends.
  *
  * If SIGHUP, SIGINT, SIGQUIT or SIGTERM arrives and is not ignored, passes it to the group, waits
  * for all members, and dies by that signal. Ctrl-Z suspends both.
  *
  * Returns FALSE with a G_SPAWN_ERROR or G_SPAWN_EXIT_ERROR unless the command exits with 0. */
-gboolean cli_process_group_run(char **argv, char **env, GError **error);
+gboolean cli_process_group_run(const char *command, const char *directory, char **env,
+                               GError **error);

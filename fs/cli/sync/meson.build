@@ -1,0 +1,7 @@
+program_sources += files(
+  'access.c',
+  'local.c',
+  'state.c',
+  'sync.c',
+  'write.c',
+)
