@@ -11,10 +11,8 @@ start_sync() {
   syncer=$!
   echo "$syncer" >>"$work/pids"
 }
-stop_sync() {
-  kill "-${1:-TERM}" "$syncer"
-  reap "$syncer"
-}
+stop_sync() { kill -TERM "$syncer" && not reap "$syncer"; }
+kill_sync() { kill -KILL "$syncer" && not reap "$syncer"; }
 
 holds() { [ "$(cat "$1")" = "$2" ]; } # FILE TEXT
 complains() { within 60 grep -q "$1" "$work/errors"; }

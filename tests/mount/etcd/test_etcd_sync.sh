@@ -22,7 +22,7 @@ passes "and follows another host" reloads 81
 
 within 60 is_idle && kill_member 1
 is "$(cat local/current/port)" 81 "the copy outlasts etcd"
-stop_sync KILL
+kill_sync
 fails_with 1 "quorumfs: " "a single attempt fails during the outage" quorumfs sync --once web/app local
 rm loaded && follow
 passes "a sync that starts during the outage reports it" complains "quorumfs: "

@@ -8,7 +8,8 @@
 needs_root "nginx" || finish
 umask 022
 cd "$work" && chmod 755 . && mkdir -m 755 local checkout run || exit 1
-start_etcd single && request_timeout_ms=30000 mount_host deployer && mount_host web allow_other,ro || exit 1
+start_etcd single && request_timeout_ms=30000 mount_host deployer || exit 1
+mount_host web allow_other,ro,timeout=2s || exit 1
 
 # Three files have the number of the release, and the workers, which run as nobody, read a fourth.
 release() { # NUMBER
@@ -64,7 +65,7 @@ while sys.argv[1:] and not os.path.exists("stop"):
 END
 answers() { [ "$(python3 client.py)" = "200 $1 $1 $1" ]; }
 
-deploy 0 && quorumfs sync -q --once web/nginx local && start_nginx
+deploy 0 && within 60 quorumfs sync -q --once web/nginx local && start_nginx
 passes "nginx starts from the copy" within 60 answers 0
 python3 client.py repeat >answered 2>failed &
 client=$!
@@ -74,9 +75,9 @@ missed=
 for number in $(seq 50); do
   is_broken $((number - 1)) || within 60 is_idle
   : >errors
-  ((number != 25)) || { kill_member 1 && stop_sync KILL && follow && complains quorumfs && restart_member 1; }
+  ((number != 25)) || { kill_member 1 && kill_sync && follow && complains quorumfs && restart_member 1; }
   deploy "$number"
-  ((number % 7 != 0)) || { sleep "0.0$((RANDOM % 10))" && stop_sync KILL && follow; } # Chooses the moment.
+  ((number % 7 != 0)) || { sleep "0.0$((RANDOM % 10))" && kill_sync && follow; } # Chooses the moment.
   if is_broken "$number"; then complains "the check failed"; else within 120 answers "$number"; fi || missed+=" $number"
 done
 is "$missed" "" "every good release is loaded, and every broken one is reported"
@@ -87,7 +88,7 @@ is_empty "$(matching -vE '^200 (page [0-9]+|([0-9]+) \2 \2)$' answered)" "no ans
 is_empty "$(matching -E '[38]$' answered)" "none came from a broken release"
 is_empty "$(matching -E 'emerg|alert|crit' run/log)" "nginx has never tried to load one"
 
-kill_member 1 && stop_sync KILL
+kill_member 1 && kill_sync
 kill_host web && kill "$server" && reap "$server" && start_nginx
 passes "nginx starts again without etcd, the mount and sync" within 60 answers 50
 restart_member 1
