@@ -163,10 +163,18 @@ static gboolean check_command(const char *option, const char *command) {
   return FALSE;
 }
 
-/* A missing directory may still appear, but one that is outside a store is a mistake. */
-static gboolean check_in_store(const char *path) {
+/* Returns FALSE if the command must end. A directory that is missing or out of reach may still appear, but one that is
+ * outside a store is a mistake. */
+static gboolean check_source(const char *path, gboolean once) {
   g_autoptr(CliPath) found = cli_find(path, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
-  return found != NULL && !cli_refuse_reserved(path, found->key);
+  if (found == NULL || cli_refuse_reserved(path, found->key))
+    return FALSE;
+  if (found->error == 0)
+    return TRUE;
+  /* During an outage, each of the lookups before the first attempt would wait in silence. */
+  if (once || cli_code(found->error) == CLI_CODE_NO_QUORUM)
+    cli_fail_errno(path, found->error, "nothing was published");
+  return !once;
 }
 
 int cli_sync(int argc, char **argv) {
@@ -188,7 +196,7 @@ int cli_sync(int argc, char **argv) {
   static const CliUsage usage = {
       .arguments = "DIR LOCAL",
       .summary = "Keep LOCAL/current equal to the last good state of DIR, so that a service can\n"
-                 "read it while the store is away. Failed steps are retried.",
+                 "read it while the store is down. Failed steps are retried.",
       .description = "For a service of another user, mount with allow_other and chmod 755 LOCAL.\n"
                      "It can then read the copies of the keys that it may read. Example:\n"
                      "  quorumfs sync ~/kv/nginx /var/lib/nginx-conf \\\n"
@@ -210,7 +218,7 @@ int cli_sync(int argc, char **argv) {
     return CLI_USAGE;
   }
   cli_watch_defer_unmount_signal();
-  if (!check_in_store(arguments[0]))
+  if (!check_source(arguments[0], once))
     return CLI_FAILED;
   static const char *const no_patterns[] = {NULL};
   Sync sync = {.excluded = excluded != NULL ? (const char *const *)excluded : no_patterns,

@@ -65,7 +65,7 @@ mkdir -p used/copy.backup linked && ln -s /etc linked/current && mkdir -m 777 op
 fails_with 1 "contains copy.backup" "a LOCAL with other files is refused" once kv/app used
 fails_with 1 "contains current" "so is one with another link" once kv/app linked
 fails_with 1 "chmod go-w" "and one that others can change" once kv/app open
-is "$(find used linked open -mindepth 1 | xargs)" "used/copy.backup linked/current" "they stay as they were"
+is "$(find used linked open -mindepth 1 | paste -sd " ")" "used/copy.backup linked/current" "they stay as they were"
 mkdir outside && touch outside/precious
 once -q --check "ln -s $work/outside out" kv/app local && once -q kv/app local && once -q kv/app local
 is "$(ls outside)" precious "the removal of a copy follows no link"
@@ -102,7 +102,7 @@ for fault in signal=KILL error=EIO; do
 done
 strace -f -o trace -e trace=/^renameat,syncfs,fsync,execve "$QUORUMFS" sync -q --once --check : --exec : kv/steps steps
 is "$(grep -oE '(renameat|syncfs|fsync|execve)2?\(' trace | tr -d '2(' | xargs)" \
-  "execve execve syncfs renameat fsync execve" "the checked copy is on the disk before the link, and that before the hook"
+  "execve execve syncfs renameat fsync execve" "the copy is on the disk before the link, and that before the hook"
 
 # ---- Following changes ----
 
