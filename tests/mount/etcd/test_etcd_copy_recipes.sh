@@ -1,28 +1,28 @@
 #!/usr/bin/env bash
 # Goal: each recipe of fs/doc/etcd.md that copies a revision fails if it cannot read a file, and keeps the previous
-# copy. The local copy of a configuration survives an outage and a restart of its host.
+# copy.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 . "$top/tests/lib/recipe.sh"
 export HOME=$work
-guide=etcd.md app=$work/writer/app current=$work/app-copy/current
+guide=etcd.md app=$work/writer/app
 start_etcd single && mount_host writer compact=0,gc_delay=1h && mount_host kv && mkdir "$app" || exit 1
 
-# at_state HEADING: prints the recipe, for the revision $state and with a single run in place of a watch.
-at_state() { recipe "$1" | sed -E "s,at/-(0s|2m),at/${state##*/},; s,^quorumfs watch .*,sh ~/copy-app,"; }
+# at_state HEADING: prints the recipe for the revision $state.
+at_state() { recipe "$1" | sed -E "s,at/-(0s|2m),at/${state##*/},"; }
 publish() { write_samples "$app" "$1" && chmod 4755 "$app/small" && state=$(realpath -e ~/kv/.quorumfs/at/-0s); }
-backup="Back up one revision" tree="Copy a tree from an earlier state" local_copy="Keep a local copy for outages"
+backup="Back up one revision" tree="Copy a tree from an earlier state"
 
 for file in small large sparse; do
   publish "before $file" || exit 1
-  for title in "$backup" "$tree" "$local_copy"; do bash -c "id() { echo 1000; }; $(at_state "$title")" || exit 1; done
-  is "$(stat -c %a ~/{kv.tar,before,app-copy,before/app/small} "$current/small" | xargs)" "600 700 700 755 755" \
+  for title in "$backup" "$tree"; do bash -c "id() { echo 1000; }; $(at_state "$title")" || exit 1; done
+  is "$(stat -c %a ~/{kv.tar,before,before/app/small} | xargs)" "600 700 755" \
     "the copies are private, and have no set-ID bits"
   publish new || exit 1
-  copies() { cksum ~/kv.tar ~/before/app/$file "$current"/* "$app"/*; }
+  copies() { cksum ~/kv.tar ~/before/app/$file "$app"/*; }
   before=$(copies)
-  for title in "$backup" "$tree" "$local_copy"; do
+  for title in "$backup" "$tree"; do
     is "$(fails_at_read "$state/app/$file" "$(at_state "$title")") $(copies)" "failed $before" \
       "'$title' fails at a $file file, and keeps the previous copy"
   done
@@ -38,31 +38,6 @@ is "$(restic snapshots --json | jq length) $(restic dump latest /app/small)" "1 
 touch -r "$app/small" "$work/time" && echo OLD >"$app/small" && touch -r "$work/time" "$app/small"
 is "$(with_restic >/dev/null && restic dump latest /app/small)" OLD "it notices a change that keeps the size and mtime"
 
-start_watch() {
-  bash -c "$(recipe "$local_copy" | sed 's/^quorumfs watch/exec &/')" >/dev/null 2>>"$work/watch.err" &
-  watcher=$!
-  echo $watcher >>"$work/pids"
-}
-follows() { within 180 diff -r "$app" "$current/"; is $? 0 "$1"; }
-rm "$app/large" "$app/sparse"
-start_watch
-follows "the watch makes the local copy at its start"
-echo second >"$app/small"
-follows "the local copy follows another host's change"
-kill_member 1
-is "$(cat "$current/small")" second "it is readable during an outage"
-restart_member 1 && echo third >"$app/small" || exit 1
-follows "it follows again after the outage"
-
-kill_member 1 && kill_host kv
-wait "$watcher"
-fusermount3 -uz ~/kv
-sh ~/copy-app 2>/dev/null
-is "$? $(cat "$current/small")" "1 third" "it survives a restart of the host while etcd is down"
-restart_member 1 && echo fourth >"$app/small" && mount_host kv && start_watch || exit 1
-follows "it then catches up"
-kill "$watcher" && wait "$watcher"
-passes "old copies do not accumulate" test "$(find ~/app-copy -maxdepth 1 -name 'copy.*' | wc -l)" -le 2
 unmount_host kv
 unmount_host writer
 finish

@@ -1,44 +1,17 @@
 # shellcheck shell=bash disable=SC2154,SC2034
-# story.sh - the machines, the writer and the audit of test_story.sh. Source it after etcd.sh and recipe.sh.
-
-# ---- machines ----
-# The guides' machines 10.0.0.1 and 10.0.0.2 are the home directories $one and $two. One etcd member serves both.
-one=$work/10.0.0.1 two=$work/10.0.0.2
-mkdir -p "$certs" {"$one","$two"}/{kv,secrets}
-export work certs etcd_host allow_other options=
-
-# ssh root@ADDRESS COMMAND...: runs a command on that machine, with the system's directories inside its home directory.
-ssh() {
-  local home=$work/${1#root@} script=${*:2}
-  script=${script//\/etc\/quorumfs/$home/etc} script=${script//\/mnt\/kv/$home/kv}
-  [ -n "$allow_other" ] || script=${script//,allow_other/}
-  HOME=$home bash -ec "chown() { :; }; systemctl() { :; }; $script"
-}
-export -f ssh
-
-# on MACHINE SCRIPT: runs a script as an administrator who has set $options and is logged in as etcd's root user.
-on() {
-  ETCDCTL_ENDPOINTS=https://$etcd_host:23791 ETCDCTL_CACERT=$certs/ca.crt ETCDCTL_CERT=$certs/root.crt \
-    ETCDCTL_KEY=$certs/root.key ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s \
-    ssh "root@${1##*/}" "options=$options; $2"
-}
-
-# from GUIDE HEADING [SED-SCRIPT]: prints a recipe without the third machine.
-from() { guide=$1 recipe "$2" | sed -e 's/ 10\.0\.0\.3;/;/' -e "${3-}"; }
-
-# unmount_on MACHINE STORE: repeats the command, because a write in progress keeps the mount busy.
-unmount_on() { within 120 quorumfs umount "$1/$2"; }
+# story.sh - the writer and the audit of test_story.sh. Source it after machines.sh.
 
 # ---- the writer ----
-# In round N, the second machine stores N in the key log/N of each store, whether or not that is mounted. It appends
+# In round N, the machine 10.0.0.8 stores N in the key log/N of each store, whether or not that is mounted. It appends
 # each write that succeeds to $work/STORE.acknowledged. The keys of the store `secrets` are private.
 touch "$work"/{kv,secrets}.acknowledged "$work/rounds"
 write_key() { # STORE NUMBER MODE
-  ! quorumfs put -q --mode "$3" "$two/$1/log/$2" "$2" 2>>"$work/writer.err" || echo "$2" >>"$work/$1.acknowledged"
+  ! quorumfs put -q --mode "$3" "/mnt/$1/log/$2" "$2" 2>>"$work/writer.err" || echo "$2" >>"$work/$1.acknowledged"
 }
-write_forever() {
+write_until_stopped() {
   local round
   for ((round = 1; ; round++)); do
+    [ ! -e "$work/stop" ] || return 0
     write_key kv $round 644
     write_key secrets $round 600
     echo $round >>"$work/rounds"
@@ -46,11 +19,10 @@ write_forever() {
   done
 }
 start_writer() {
-  write_forever &
+  on 8 "work=$work; $(declare -f write_key write_until_stopped); write_until_stopped" &
   writer=$!
-  echo $writer >>"$work/pids"
 }
-stop_writer() { kill "$writer" && reap "$writer"; }
+stop_writer() { touch "$work/stop" && wait "$writer"; }
 
 # await_round: waits for the end of a round that begins after this call, and sets $round to its number.
 await_round() {
@@ -60,37 +32,38 @@ await_round() {
 
 # ---- the audit ----
 
-# missing_writes STORE MOUNT: prints the acknowledged writes that the mount lacks, other than those in
+# missing_writes MACHINE STORE: prints the acknowledged writes that the machine lacks, other than those in
 # $work/STORE.undone.
 touch "$work"/{kv,secrets}.undone
 missing_writes() {
   local expected found
-  expected=$(grep -vxFf "$work/$1.undone" "$work/$1.acknowledged") &&
-    found=$(quorumfs get --json --recursive "$2/log" | jq -r 'select(.key == .value) | .key') &&
+  expected=$(grep -vxFf "$work/$2.undone" "$work/$2.acknowledged") &&
+    found=$(on "$1" "quorumfs get --json --recursive /mnt/$2/log" | jq -r 'select(.key == .value) | .key') &&
     comm -23 <(sort <<<"$expected") <(sort <<<"$found")
 }
 
 # open_files: prints the files that the modes let other users read, and everything that they let them change.
-open_files() (
-  cd "$one" && find "${stores[@]}" -ignore_readdir_race -path kv/log -prune -o -name .quorumfs -prune -o \
-    -perm /022 -printf 'writable:%p\n' -o -type d ! -perm /011 -prune -o -type f -perm /044 -print | sort
-)
+open_files() {
+  on 1 "cd /mnt && find ${stores[*]} -ignore_readdir_race -path kv/log -prune -o -name .quorumfs -prune -o \
+    -perm /022 -printf 'writable:%p\n' -o -type d ! -perm /011 -prune -o -type f -perm /044 -print"
+}
 
-# may CERTIFICATE COMMAND...: succeeds if etcd accepts the command from that client. Only a denial is silent.
+# may MACHINE CERTIFICATE COMMAND...: succeeds if etcd accepts the command from that client. Only a denial is silent.
 may() {
-  local said etcdctl_flags=(--cacert "$certs/ca.crt" --cert "$1.crt" --key "$1.key")
-  said=$(etcd_ctl "${@:2}" 2>&1) && return
+  local said
+  said=$(on "$1" "etcdctl --endpoints https://10.0.0.1:2379 --cacert /etc/quorumfs/ca.crt \
+    --cert $2.crt --key $2.key ${*:3}" 2>&1) && return
   [[ $said == *"permission denied"* ]] || echo "$said"
   return 1
 }
-# etcd_rights: prints what the clients other than the two writing hosts may do with the stores.
+# etcd_rights: prints what the clients other than the two writing machines may do with the stores.
 etcd_rights() {
   local prefix
-  ! may "$certs/stranger" get /quorumfs/format || echo "stranger:read:/quorumfs"
-  [ -e "$one/web.crt" ] || return 0
+  ! may 1 "$HOME/admin/stranger" get /quorumfs/format || echo "stranger:read:/quorumfs"
+  on 9 "test -e /etc/quorumfs/host.crt" || return 0
   for prefix in /quorumfs /secrets /secrets2; do
-    ! may "$one/web" get $prefix/format || echo "web:read:$prefix"
-    ! may "$one/web" del $prefix/absent || echo "web:write:$prefix"
+    ! may 9 /etc/quorumfs/host get $prefix/format || echo "reader:read:$prefix"
+    ! may 9 /etc/quorumfs/host del $prefix/absent || echo "reader:write:$prefix"
   done
 }
 
@@ -100,7 +73,7 @@ audit() {
   await_round || exit 1
   for name in "${stores[@]}"; do
     passes "$1: the writer writes to $name" grep -qx "$round" "$work/$name.acknowledged"
-    is_empty "$(missing_writes "$name" "$one/$name")" "$1: $name has every acknowledged write"
+    is_empty "$(missing_writes 1 "$name")" "$1: $name has every acknowledged write"
   done
   is "$({ open_files && etcd_rights; } 2>&1 | sort)" "$(printf '%s\n' "${granted[@]}" | sort)" \
     "$1: nobody has more access than was granted"

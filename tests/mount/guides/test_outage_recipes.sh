@@ -36,23 +36,8 @@ is "$(bash -c "$job" 2>/dev/null; echo "status $?")" "status 1" "it does not run
 unstub sh
 is "$(bash -c "$job"; echo "status $?")" "status 0" "nor afterwards"
 
-# Like the real program, this nginx succeeds although its wildcard matches nothing.
-mkdir ~/kv/nginx && echo one >~/kv/nginx/site.conf
-stub nginx '! rm ~/outage 2>/dev/null || down; cat ~/kv/nginx/*.conf >~/sites 2>/dev/null; echo >>~/reloads'
-serves_site() { [ "$(cat "$work/sites")" = "$1" ]; }
-bash -c "exec $(recipe "Reload a service")" >/dev/null 2>"$work/watch.err" &
-watcher=$!
-echo $watcher >>"$work/pids"
-within 60 serves_site one || exit 1
-touch ~/outage && echo two >~/kv/nginx/site.conf
-within 60 serves_site "" || exit 1
-within 60 test -s "$work/watch.err"
-quorumfs nodes -q ~/kv 1 2 3 4 5 up
-passes "a reload that met an outage is repeated" within 60 serves_site two
-kill $watcher
-
 # The object store fails after the snapshot was saved.
-backup=$(sed -n '/^\*\*To back up,/,/^The hosts can stay/s/^    //p' "$top/fs/doc/etcd.md")
+backup=$(guide=etcd.md recipe "Back up the bucket")
 stub etcdctl 'echo "$snapshot" >"$3"; touch saved'
 stub rclone '[ ! -e saved ] || [ "$snapshot" = good ]'
 for snapshot in good incomplete; do

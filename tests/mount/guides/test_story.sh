@@ -1,130 +1,112 @@
 #!/usr/bin/env bash
-# Goal: the recipes of the guides work one after another, on two hosts with TLS and etcd's users, while a writer never
-# stops. After each part, every acknowledged write is there unless the part undoes it, and nobody has gained access that
-# the part did not grant. Commands that are spelled out here are those that a guide gives in prose.
+# Goal: every block of fs/doc/configuration.md works as printed and in order, while a writer never stops. After each
+# part, every acknowledged write is there unless the part undoes it, and nobody has gained access that the part did not
+# grant. The commands that are spelled out here are the accidents and the checks.
 # shellcheck source-path=SCRIPTDIR
-. "$(dirname "$0")/../../lib/tap.sh"
-unset ENCRYPTED
-. "$top/tests/lib/etcd.sh"
-. "$top/tests/lib/recipe.sh"
+. "$(dirname "$0")/../../lib/machines.sh"
 . "$top/tests/mount/guides/story.sh"
-umask 022
-cd "$certs" || exit 1
+guide=fs/doc/configuration.md
+boot 1 8 9 || exit 1
 
-# ---- create a store ----
-setup=$(from etcd.md "Set up three machines")
-passes "each host gets a certificate" bash -ec "$(sed -n '/^new=/,/^done/p' <<<"$setup")"
-start_etcd single tls --bcrypt-cost=4 --auto-compaction-retention=5m && make_certificate stranger || exit 1
-eval "$(grep '^options+\?=' <<<"$setup" | sed "s,endpoints=.*,endpoints=$etcd_endpoints,")"
-options+=,timeout=${request_timeout_ms}ms,lease=3600s
-passes "both hosts mount a new store" bash -ec "$(sed '1,/^options+=/d; /^\$ /,$d' <<<"$setup")"
-start_writer
-passes "authentication is enabled" on "$one" "quorumfs config ~/kv compact=0
-  $(from security.md "Enable authentication in etcd" 's/user add root/&:secret/')"
-stores=(kv) granted=()
+create_store 10.0.0.1
+follow $guide "Add a machine"
+is "$(tail -n 1 "$work/said")" blue "the new machine reads what the first has written"
+as_admin "certify stranger stranger" 2>/dev/null && start_writer || exit 1
+stores=(kv) granted=(kv/colour)
 audit create
 
-# ---- deploy from git ----
-git() { HOME=$one command git -c user.name=me -c user.email=me@example.invalid -c init.defaultBranch=main "$@"; }
-push() { git -C "$work/clone" add -A && git -C "$work/clone" commit -qm change && git -C "$work/clone" push -q; }
-configuration() { (cd "$1/config" && grep -r '' | sort | xargs && find . -type f -executable); }
-git init -q --bare "$one/config.git" && git clone -q "$one/config.git" "$work/clone" 2>/dev/null &&
-  install <(recipe "Deploy from git") "$one/config.git/hooks/post-receive" || exit 1
-echo 80 >"$work/clone/port" && echo tiger >"$work/clone/password" && install <(echo true) "$work/clone/reload"
-has "$(push 2>&1)" "in one transaction" "a push is deployed"
-chmod 600 "$one/kv/config/password"
-good=$'password:tiger port:80 reload:true\n./reload'
-is "$(configuration "$two/kv")" "$good" "the other host has the commit"
-granted+=(kv/config.lock kv/config/{port,reload})
+# ---- deploy and reload ----
+on 1 "git config --global user.name me && git config --global user.email me@example.invalid" || exit 1
+push() { on 1 "cd ~/nginx; $1; git add -A; git commit -qm change; git push -q origin HEAD:main" 2>&1; } # SCRIPT
+configuration() { on "$1" "cd /mnt/kv/nginx && grep -r '' --exclude nginx.conf | sort | xargs; find * -executable"; }
+answer() { on 1 "exec 3<>/dev/tcp/10.0.0.8/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; tail -n 1 <&3"; }
+answers() { [ "$(answer)" = "$1" ]; }
+follow $guide "Deploy from git"
+has "$(cat "$work/said")" "in one transaction" "the first push is deployed"
+follow $guide "Reload a service"
+passes "nginx serves the first configuration" within 60 answers one
+push "sed -i s/one/two/ nginx.conf; echo tiger >password; install <(echo true) reload" >/dev/null
+on 1 "chmod 600 /mnt/kv/nginx/password"
+good=$'password:tiger reload:true\nreload'
+is "$(configuration 8)" "$good" "the other machine has the next commit"
+passes "nginx loads it" within 60 answers two
+granted+=(kv/nginx.lock kv/nginx/{nginx.conf,reload})
 audit deploy
 
-# ---- pin ----
-pin=$(from scripting.md "Return to a known-good state" 's,~/kv/app,~/kv/config,')
-passes "the configuration is pinned" on "$one" "$(head -n 1 <<<"$pin")"
-granted+=(kv/pins/good/{port,reload})
+# ---- pin, break and roll back ----
+follow $guide "Pin a good state"
+granted+=(kv/pins/good/{nginx.conf,reload})
 audit pin
-
-# ---- break the configuration ----
-echo 0 >"$work/clone/port" && rm "$work/clone/password" && chmod -x "$work/clone/reload" && echo on >"$work/clone/debug"
-has "$(push 2>&1)" "in one transaction" "a bad commit is deployed"
-is "$(configuration "$two/kv")" "debug:on port:0 reload:true" "the other host has the bad commit"
-granted+=(kv/config/debug)
+has "$(push "sed -i s/two/bad/ nginx.conf; rm password; chmod -x reload; echo on >debug")" "to undo this" \
+  "a bad commit is deployed"
+is "$(configuration 8)" "debug:on reload:true" "the other machine has the bad commit"
+passes "nginx loads it, because it is valid" within 60 answers bad
+push "echo '}' >>nginx.conf" >/dev/null
+passes "an invalid commit fails the check" within 60 on 8 "grep -q 'check failed' /run/sync.log"
+passes "the copy stays valid" on 8 "nginx -t -c /var/lib/nginx-conf/current/nginx.conf"
+granted+=(kv/nginx/debug)
 audit break
-
-# ---- roll back ----
-passes "the other host returns to the pin" on "$two" "$(tail -n 1 <<<"$pin")"
-is "$(configuration "$one/kv")" "$good" "the configuration is good again"
+follow $guide "Roll back"
+is "$(configuration 1)" "$good" "the configuration is good again"
+passes "and nginx serves it" within 60 answers two
 unset 'granted[-1]'
 audit "roll back"
 
 # ---- add a reader ----
-read_only=$(from security.md "Give a host read-only access")
-passes "a reader is added" on "$one" "$read_only"
-is "$(configuration "$one/web")" "$good" "the reader has the configuration"
-is_empty "$(missing_writes kv "$one/web")" "the reader has every acknowledged write"
-granted+=(web:read:/quorumfs)
+follow $guide "Add a reader"
+is "$(configuration 9)" "$good" "the reader has the configuration"
+is_empty "$(missing_writes 9 kv)" "the reader has every acknowledged write"
+granted+=(reader:read:/quorumfs)
 audit reader
 
-# ---- encrypt ----
-encrypt=$(from security.md "Encrypt a store in etcd")
-old_mount=$(grep '^quorumfs mount' <<<"$encrypt" | sed 's/ --create//')
-for prefix in /secrets/ /secrets2/; do
-  etcd_ctl role grant-permission files --prefix readwrite $prefix >/dev/null || exit 1
-done
-passes "an encrypted store is created" on "$one" "$encrypt"
-passes "the other host mounts it with the key" on "$two" "cp -p $one/kv.key ~; $old_mount"
-is "$(cat "$two/secrets/db-password")" swordfish "the other host has the secret"
+# ---- encrypt, and change the key ----
+follow $guide "Encrypt secrets"
+is "$(on 8 "cat /mnt/secrets/db-password; stat -c %a /etc/quorumfs/secrets.key")" $'swordfish\n600' \
+  "the other machine has the secret, and the key is private"
+key=$(on 1 "cat /etc/quorumfs/secrets.key")
+run_block "$work/blocks/01.sh" &>/dev/null
+is "$(on 1 "cat /etc/quorumfs/secrets.key")" "$key" "repeating the block keeps the key"
+on 1 "echo hunter2 >/mnt/secrets/leaked && rm /mnt/secrets/leaked" || exit 1
 stores+=(secrets)
 audit encrypt
 
-# ---- change the key ----
-change=$(from security.md "Change the key, or erase a secret")
-new_mount="$(grep '^new=' <<<"$change"); $(grep 'quorumfs mount' <<<"$change")"
-unmount_on "$two" secrets || exit 1
-passes "the store moves under a new key" on "$one" "$(sed '/^quorumfs scrub/,$d' <<<"$change")"
-fails_with 2 "moved to /secrets2" "the other host's old command names the new store" on "$two" "$old_mount"
-passes "the old store is erased" on "$one" "$(sed -n '/^quorumfs scrub/,$p' <<<"$change")"
-is "$(existing "$one/kv.key" && etcd_ctl get --keys-only --prefix /secrets/)" /secrets/format \
+mount_with() { # PREFIX KEY
+  as_admin "ssh 10.0.0.8 quorumfs mount -o \$options,prefix=$1,encryption_key_file=\$etc/$2 /mnt/old" 2>&1
+}
+on 8 "cp -p /etc/quorumfs/{secrets,leaked}.key" || exit 1
+follow $guide "Change the encryption key" 1
+has "$(mount_with /secrets leaked.key)" "moved to /secrets2" "the old command names the new store"
+follow $guide "Change the encryption key" 2
+is "$(for machine in 1 8; do on $machine "find /etc/quorumfs -name secrets.key"; done
+  as_admin "etcdctl get --keys-only --prefix /secrets/")" /secrets/format \
   "the old key is gone, and so is all of the old store but its mark"
-fails_with 2 "moved to /secrets2" "the old command then creates no store under the old key" on "$two" "$old_mount"
-fails_with 2 key "the old key does not open the new store" on "$two" "${new_mount/kv2.key/kv.key}"
-passes "the other host mounts it with the new key" on "$two" "cp -p $one/kv2.key ~; $new_mount"
-is "$(cat "$two/secrets/db-password")" swordfish "the secret has moved"
+has "$(mount_with /secrets leaked.key)" "moved to /secrets2" "the old command then creates no store under the old key"
+has "$(mount_with /secrets2 leaked.key)" "another key" "the old key does not open the new store"
+is "$(on 8 "cd /mnt/secrets; ls; cat db-password")" $'db-password\nlog\nswordfish' "the remaining secret has moved"
 audit "new key"
 
 # ---- restore a backup ----
-# The commands for the backup are an indented block. Their first line would log in as a host instead of as root.
-back_up=$(sed -n '/^    export ETCDCTL_CACERT/,/^$/{/export/d; s,https://10.0.0.1:2379,'"$etcd_endpoints"',; p}' \
-  "$top/fs/doc/etcd.md")
-restore=$(from etcd.md "Back up and restore etcd and the bucket" "s,^cluster=.*,cluster=m1=$(peer_url 1),
-  s/ 10.0.0.2;/;/; s/quorumfs/m1/g; s,/var/lib/etcd,$etcd_dir,; s/--name \$ip/--name m1/
-  s,https://\$ip:2380,$(peer_url 1),; s,etcdutl,$(command -v etcdutl || echo etcdctl),")
 for name in "${stores[@]}"; do cp "$work/$name".{acknowledged,saved}; done
-passes "etcd is backed up" on "$one" "rclone() { :; }; $back_up"
-is "$(stat -c %a backup "$one/kv2.key" "$one/web.key" | xargs)" "700 600 600" "the backup and the keys are private"
-passes "the secret is neither in the backup nor in etcd's files" not grep -rqa swordfish backup "$etcd_dir/m1"
-await_round && after_backup=$round && rm -r "$one/kv/config" "$one/secrets/db-password" || exit 1
-
-for name in "${stores[@]}"; do unmount_on "$one" "$name" && unmount_on "$two" "$name" || exit 1; done
-unmount_on "$one" web && kill_member 1 && await_round || exit 1
+follow $guide "Restore a backup" 1
+is "$(on 1 "stat -c %a ~/admin ~/admin/etcd.db /etc/quorumfs/{host,secrets2}.key" | xargs)" "700 600 600 600" \
+  "the backup and the keys are private"
+is "$(on 1 "grep -rla -e swordfish -e hunter2 ~/admin /var/lib/etcd || echo status \$?")" "status 1" \
+  "no secret is in the backup or in etcd's files"
+await_round && after_backup=$round && on 1 "rm -r /mnt/kv/nginx /mnt/secrets/db-password" || exit 1
+follow $guide "Restore a backup" 2
+await_round || exit 1
 for name in "${stores[@]}"; do grep -vxFf "$work/$name".{saved,acknowledged} >"$work/$name.undone"; done
-passes "the backup is restored" bash -ec "$restore"
-restart_member 1 || exit 1
-passes "both stores are taken over" on "$one" "$(grep '^new=' <<<"$change")
-  quorumfs takeover -o \$options; quorumfs takeover -o \$new"
-for machine in "$one" "$two"; do
-  passes "${machine##*/} mounts and verifies both stores" on "$machine" "quorumfs mount -o \$options ~/kv; $new_mount
-    quorumfs scrub ~/kv; quorumfs scrub ~/secrets"
-done
-passes "the reader mounts again" on "$one" "$(tail -n 1 <<<"$read_only")"
-is "$(configuration "$one/web") $(cat "$two/secrets/db-password")" "$good swordfish" "the deleted files are back"
+is "$(answer)" two "nginx goes on without the store"
+follow $guide "Restore a backup" 3
+is "$(configuration 9) $(on 8 "cat /mnt/secrets/db-password")" "$good swordfish" "the deleted files are back"
 is_empty "$(for name in "${stores[@]}"; do
-  grep -qx "$after_backup" "$work/$name.undone" && existing "$one/$name/log/$after_backup" || exit
+  grep -qx "$after_backup" "$work/$name.undone" && on 1 "find /mnt/$name/log -name $after_backup" || exit
 done)" "writes after the backup are undone"
+push "git reset -q --hard HEAD~2; git push -qf origin HEAD:main; sed -i s/two/three/ nginx.conf" >/dev/null
+passes "the next push reaches nginx" within 60 answers three
 audit restore
 
 stop_writer
-for name in "${stores[@]}"; do unmount_on "$one" "$name" && unmount_on "$two" "$name" || exit 1; done
-unmount_on "$one" web
-is_empty "$(find "$two/kv" "$two/secrets" -mindepth 1)" "no write has gone into a bare mount point"
+blocks $guide
+is "$(sort -u "$work/followed" | wc -l)" "$(find "$work/blocks" -type f | wc -l)" "every block of the guide has run"
 finish
