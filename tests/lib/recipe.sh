@@ -12,6 +12,9 @@ recipe() {
     END { exit !found }' "$top/fs/doc/${guide:-scripting.md}" || echo "echo 'no such recipe' >&2; exit 1"
 }
 
+# backup_with TOOL: prints the part of undo.md's recipe that makes a backup with that tool, without from_snapshot.
+backup_with() { guide=undo.md recipe "Back up from a snapshot" | sed -n "/^no_setid=/p; /snapshot $1 /{p;q}"; }
+
 # with_unreadable PATH COMMAND...: runs the command and its descendants so that each read of that file fails.
 with_unreadable() {
   local calls=read,pread64,copy_file_range,sendfile

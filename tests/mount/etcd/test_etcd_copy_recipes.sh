@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: each recipe of fs/doc/etcd.md that copies a revision fails if it cannot read a file, and keeps the previous
+# Goal: each backup of a revision, as fs/doc/etcd.md makes it, fails if it cannot read a file, and keeps the previous
 # copy.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
@@ -9,28 +9,27 @@ export HOME=$work
 guide=etcd.md app=$work/writer/app
 start_etcd single && mount_host writer compact=0,gc_delay=1h && mount_host kv && mkdir "$app" || exit 1
 
-# at_state HEADING: prints the recipe for the revision $state.
-at_state() { recipe "$1" | sed -E "s,at/-(0s|2m),at/${state##*/},"; }
+# at_state TOOL: prints the recipe for the revision $state.
+at_state() { recipe "Back up one revision" | sed "s,at/-0s,at/${state##*/}," && backup_with "$1"; }
 publish() { write_samples "$app" "$1" && chmod 4755 "$app/small" && state=$(realpath -e ~/kv/.quorumfs/at/-0s); }
-backup="Back up one revision" tree="Copy a tree from an earlier state"
 
 for file in small large sparse; do
   publish "before $file" || exit 1
-  for title in "$backup" "$tree"; do bash -c "id() { echo 1000; }; $(at_state "$title")" || exit 1; done
-  is "$(stat -c %a ~/{kv.tar,before,before/app/small} | xargs)" "600 700 755" \
+  for tool in tar rsync; do bash -c "id() { echo 1000; }; $(at_state $tool)" || exit 1; done
+  is "$(stat -c %a ~/{kv.tar,kv-backups,kv-backups/files/app/small} | xargs)" "600 700 755" \
     "the copies are private, and have no set-ID bits"
   publish new || exit 1
-  copies() { cksum ~/kv.tar ~/before/app/$file "$app"/*; }
+  copies() { cksum ~/kv.tar ~/kv-backups/files/app/$file "$app"/*; }
   before=$(copies)
-  for title in "$backup" "$tree"; do
-    is "$(fails_at_read "$state/app/$file" "$(at_state "$title")") $(copies)" "failed $before" \
-      "'$title' fails at a $file file, and keeps the previous copy"
+  for tool in tar rsync; do
+    is "$(fails_at_read "$state/app/$file" "$(at_state $tool)") $(copies)" "failed $before" \
+      "$tool fails at a $file file, and keeps the previous copy"
   done
 done
 
 export RESTIC_REPOSITORY=$work/restic RESTIC_PASSWORD=secret
 unset XDG_CACHE_HOME
-with_restic() { bash -c "$(recipe "Back up with restic")" | grep '^Files:' | xargs; }
+with_restic() { bash -c "$(recipe "Back up one revision"); $(backup_with restic)" | grep '^Files:' | xargs; }
 restic init >/dev/null && with_restic >/dev/null && unmount_host kv && mount_host kv && echo NEW >"$app/small" || exit 1
 is "$(with_restic)" "Files: 0 new, 1 changed, 2 unmodified" "a second backup with restic reads only what has changed"
 restic forget -q --keep-last 1

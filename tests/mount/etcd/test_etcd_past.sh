@@ -72,19 +72,19 @@ fails_with 1 "No such file" "an age before the store does not exist" stat "$b/.q
 
 # ---- the recipes of the guide ----
 ln -s a "$work/kv"
-follow_guide() { # HEADING [SED-SCRIPT]
-  HOME=$work bash -ec "$(guide=etcd.md recipe "$1" | sed "${2-}")"
-}
+follow_guide() { HOME=$work bash -ec "$(guide=etcd.md recipe "$1"); ${2-}"; } # HEADING [SCRIPT]
+copy_back() { rsync -aHAXS --checksum --delete "$(realpath -e "$a/.quorumfs/at/$1")/app/" "$a/app/"; } # WHEN
 cp -a "$tree" "$a/app" && setfacl -m u:12:r "$a/app/short" && described=$(describe "$a/app") || exit 1
-follow_guide "Back up one revision" && mkdir "$work/unpacked" && tar --acls -C "$work/unpacked" -xf "$work/kv.tar"
+follow_guide "Back up one revision" "$(backup_with tar)" && mkdir "$work/unpacked" &&
+  tar --acls -C "$work/unpacked" -xf "$work/kv.tar"
 is "$? $(describe "$work/unpacked/app")" "0 $described" "the guide's backup has the tree"
 before_mistake=$(date_of_change)
 echo two >"$b/app/short" && touch -r "$tree/short" "$b/app/short" && rm -r "$b/app/dir" && touch "$b/app/junk"
-follow_guide "Copy a tree from an earlier state" "s/-2m/$before_mistake/"
-is "$? $(describe "$a/app") $(cat "$a/app/short")" "0 $described one" "the guide rolls a tree back"
-echo six >"$a/app/short" && touch -r "$work/before/app/short" "$a/app/short"
+copy_back "$before_mistake"
+is "$? $(describe "$a/app") $(cat "$a/app/short")" "0 $described one" "rsync rolls a tree back"
+echo six >"$a/app/short" && touch -r "$tree/short" "$a/app/short"
 "$QUORUMFS" put -q --ttl 1h "$a/app/lease" host1 && leased=$(present a) && rm "$a/app/lease"
-follow_guide "Copy a tree from an earlier state" "s/-2m/${leased##*/}/"
+copy_back "${leased##*/}"
 is "$? $(cat "$a/app/short")" "0 six" "a second run copies a version with the same size and time"
 is "$(cd "$leased" && getfattr -R -n user.quorumfs.expires app 2>/dev/null | grep '^#')" "# file: app/lease" \
   "getfattr lists the keys that had a deadline"

@@ -11,13 +11,13 @@ play_section $page "Take a snapshot"
 rmdir ~/kv/.quorumfs/snapshots/before-restore-*
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b
 play_section $page "Back up from a snapshot"
-is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/files/project/src/a)" "one one" \
+is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-backups/files/project/src/a)" "one one" \
   "the tar and rsync backups contain the files"
 attributes() { (cd "$1/project" && stat -c '%a %Y' b && getfattr -d -m '^user.note|acl' b); }
 mkdir ~/kv/unpacked && tar --xattrs --acls --xattrs-include='*' -C ~/kv/unpacked -xf ~/kv.tar ./project
 has "$(attributes ~/kv)" 'user.note="kept"' "a file in the store has its extended attributes"
 is "$(attributes ~/kv/unpacked)" "$(attributes ~/kv)" "the tar backup preserves xattrs, times and ACLs"
-is "$(attributes ~/kv-mirror/files)" "$(attributes ~/kv)" "the rsync backup preserves xattrs, times and ACLs"
+is "$(attributes ~/kv-backups/files)" "$(attributes ~/kv)" "the rsync backup preserves xattrs, times and ACLs"
 rm -r ~/kv/unpacked
 
 eval "$(sed -n '/^from_snapshot() (/,/^)/p' $page)"

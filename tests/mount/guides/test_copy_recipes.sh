@@ -7,11 +7,9 @@ unset XDG_DATA_HOME XDG_CACHE_HOME
 guide=undo.md mnt=$work/kv store=$work/.local/share/quorumfs/default request_timeout_ms=60000
 mkdir -p "$mnt" "${store%/*}" && mount_store && write_samples "$mnt" old && chmod 6755 "$mnt/small" || exit 1
 
-# backup_with TOOL: prints the part of the recipe that makes a backup with that tool.
-backup_with() {
-  recipe "Back up from a snapshot" | sed -n "/^from_snapshot() (/,/^)/p; /^no_setid=/p; /snapshot $1 /{p;q}"
-}
-live_backup=$(recipe "Back up a live mount" | grep -v ' -xf ')
+eval "$(recipe "Back up from a snapshot" | sed -n '/^from_snapshot() (/,/^)/p')"
+export -f from_snapshot
+live_backup='from_snapshot() (cd ~/kv && "$@"); '$(backup_with tar)
 snapshot=$mnt/.quorumfs/snapshots/backup
 
 restic init >/dev/null || exit 1
@@ -21,18 +19,18 @@ for script in "$(backup_with tar)" "$live_backup"; do
 done
 for caller in "0 6755" "1000 755"; do
   bash -c "id() { echo ${caller% *}; }; $(backup_with rsync)"
-  is "$? $(stat -c %a ~/kv-mirror{,/files/small} | xargs)" "0 700 ${caller#* }" \
+  is "$? $(stat -c %a ~/kv-backups{,/files/small} | xargs)" "0 700 ${caller#* }" \
     "a mirror is private, and has set-ID bits only if root makes it (user ${caller% *})"
 done
 
 for file in small large sparse; do
   write_samples "$mnt" "before $file" && bash -c "$(backup_with rsync)" && write_samples "$mnt" new || exit 1
-  archive=$(cksum <~/kv.tar) mirrored=$(cksum <~/kv-mirror/files/$file)
+  archive=$(cksum <~/kv.tar) mirrored=$(cksum <~/kv-backups/files/$file)
   is "$(fails_at_read "$snapshot/$file" "$(backup_with tar)") $(cksum <~/kv.tar)" "failed $archive" \
     "tar of a snapshot fails at a $file file, and keeps the archive"
   is "$(fails_at_read "$mnt/$file" "$live_backup") $(cksum <~/kv.tar)" "failed $archive" \
     "tar of the mount fails at a $file file, and keeps the archive"
-  is "$(fails_at_read "$snapshot/$file" "$(backup_with rsync)") $(cksum <~/kv-mirror/files/$file)" "failed $mirrored" \
+  is "$(fails_at_read "$snapshot/$file" "$(backup_with rsync)") $(cksum <~/kv-backups/files/$file)" "failed $mirrored" \
     "rsync fails at a $file file, and keeps its copy"
   is "$(fails_at_read "$snapshot/$file" "$(backup_with restic)")" failed "restic fails at a $file file"
 done

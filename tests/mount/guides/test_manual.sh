@@ -39,8 +39,6 @@ try delete status config top
 
 mkdir ~/kv/notes
 echo milk >~/kv/notes/todo
-try "Undo an rm -r" "Undo an overwrite"
-is "$(cat ~/kv/notes/todo)" milk "the file is back after the removal and the overwrite"
 echo text >~/kv/draft
 try undelete snapshot
 echo eggs >>~/kv/notes/todo
