@@ -88,7 +88,7 @@ system       debootstrap          has_command debootstrap
 system,release dpkg-dev           has_command dpkg-shlibdeps
 system       nfs-ganesha          has_command ganesha.nfsd
 system       nfs-ganesha-vfs      has_ganesha_vfs
-system       nginx-light          has_command nginx
+full         nginx-light          has_command nginx
 full,system  nodejs               has_command node
 system       npm                  has_command npm
 system,bench postgresql           has_command pg_createcluster

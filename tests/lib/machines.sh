@@ -4,7 +4,7 @@
 #   boot 1 8                                          # starts 10.0.0.1 and 10.0.0.8
 #   follow fs/doc/configuration.md "Create the store" # runs each block on the machine that its first line names
 #
-# Each machine has its own network, mount, UTS and PID namespaces, and a fake `ssh` enters them.
+# Each machine has its own network, mount and UTS namespaces, and a fake `ssh` enters them.
 
 if [ -z "${IN_NETWORK-}" ] && unshare --net true 2>/dev/null; then
   IN_NETWORK=yes exec unshare --net bash "$0"
@@ -22,7 +22,7 @@ PATH=$work/bin:$PATH
 
 cat >"$work/bin/ssh" <<END
 #!/bin/bash
-exec nsenter --target "\$(cat "$work/\${1#root@}")" --net --mount --uts --pid --root --wd \
+exec nsenter --target "\$(cat "$work/\${1#root@}")" --net --mount --uts --root --wd \
   env -i -C / PATH="$PATH" HOME="$HOME" QUORUMFS_PERTURB_HEAP="${QUORUMFS_PERTURB_HEAP-}" sh -c "\${*:2}"
 END
 cat >"$work/bin/scp" <<'END'
@@ -59,7 +59,7 @@ case $* in
   program=$(setting ExecStart)
   setsid -f setpriv --reuid etcd --regid etcd --clear-groups "${program:-etcd}" &>/var/lib/etcd/log </dev/null
   ;;
-"stop etcd") while pkill --runstates R,S,D -x etcd; do sleep 0.1; done ;;
+"stop etcd") while pkill --ns $$ --nslist net --runstates R,S,D -x etcd; do sleep 0.1; done ;;
 "restart nginx") eval "$(setting ExecStart)" &>/run/nginx.log </dev/null ;;
 "try-reload-or-restart nginx") MAINPID=$(</run/nginx.pid) && eval "$(setting ExecReload)" ;;
 "enable --now nginx-sync")
@@ -72,16 +72,15 @@ esac
 END
 chmod +x "$work"/bin/*
 
-find_init() { pgrep -P "$1" >"$work/$2"; } # PARENT ADDRESS
-boot() {                                   # NUMBER...
+boot() { # NUMBER...
   local number address
   for number; do
     address=10.0.0.$number
-    unshare --net --mount --propagation unchanged --uts --pid --fork --kill-child sleep infinity &
+    unshare --net --mount --propagation unchanged --uts sleep infinity &
     disown
-    within 60 find_init $! "$address" &&
+    echo $! >"$work/$address" && within 60 grep -qx sleep /proc/$!/comm &&
       ip link add name "port$number" up master switch type veth peer name eth0 netns $! &&
-      on "$number" "hostname machine$number; mount -t proc proc /proc
+      on "$number" "hostname machine$number
         for own in /etc/quorumfs /etc/default /etc/systemd/system /var/lib/etcd /mnt /run $HOME; do
           mount -t tmpfs -o mode=755 none \$own
         done

@@ -191,7 +191,7 @@ HEALTHY: all 5 nodes are up; any 2 may fail...
 END
 over "after a node's directory was deleted"
 
-eval "$(grep -m 1 -A 3 '^mountpoint -q ' fs/doc/undo.md)"
+eval "$(sed -n '/^from_snapshot() (/,/ mv ~.kv.new /p' fs/doc/undo.md)"
 rm ~/kv/colour
 passes "the guide's command extracts one file" bash -c "$(grep -m 1 '^tar .* -xf ' fs/doc/undo.md)"
 over "after a deleted file was restored"
