@@ -97,6 +97,10 @@ follow $guide "Restore a backup" 2
 await_round || exit 1
 for name in "${stores[@]}"; do grep -vxFf "$work/$name".{saved,acknowledged} >"$work/$name.undone"; done
 is "$(answer)" two "nginx goes on without the store"
+on 1 "systemctl stop etcd" && on 8 "nginx -s stop" 2>/dev/null && within 60 not answers two || exit 1
+on 8 "systemctl restart nginx"
+passes "and starts while etcd is down" within 60 answers two
+as_admin "systemctl restart --no-block etcd; etcdctl endpoint health" &>/dev/null || exit 1
 follow $guide "Restore a backup" 3
 is "$(configuration 9) $(on 8 "cat /mnt/secrets/db-password")" "$good swordfish" "the deleted files are back"
 is_empty "$(for name in "${stores[@]}"; do

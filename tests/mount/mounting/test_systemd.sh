@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Goal: systemd accepts the unit quorumfs@.service, and the daemon reports readiness and shutdown as Type=notify
 # requires. The test first replaces systemd's socket with its own. Then a private systemd instance starts, restarts and
-# stops the unit.
+# stops the unit, and runs the guide's units for nginx and `quorumfs sync`.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/recipe.sh"
 unit=$work/units/quorumfs@.service
 mkdir "$work/units"
 # systemd requires the unit's program to exist.
@@ -89,8 +90,10 @@ boot() { # ROOT: must be called inside the new namespaces.
   mount --make-rprivate / && mkdir "$root" && mount --bind / "$root" && mount -o remount,bind,ro "$root" &&
     mount -t proc none "$root/proc" && mount --bind "$root/proc/sys" "$root/proc/sys" &&
     mount -o remount,bind,ro "$root/proc/sys" && mount -t sysfs -o ro none "$root/sys" || return
-  for directory in run tmp var/lib dev; do mount -t tmpfs -o mode=755 none "$root/$directory" || return; done
-  mkdir "$root"/dev/{pts,shm} "$root/run/units"
+  for directory in run tmp var/lib var/log dev mnt etc/systemd/system usr/local/bin; do
+    mount -t tmpfs -o mode=755 none "$root/$directory" || return
+  done
+  mkdir "$root"/dev/{pts,shm} "$root/run/units" "$root"/var/{lib,log}/nginx && ip link set lo up
   for device in null zero full random urandom tty fuse; do
     read -r major minor < <(stat -c '%t %T' "/dev/$device")
     mknod -m 666 "$root/dev/$device" c $((16#$major)) $((16#$minor)) || return
@@ -101,17 +104,18 @@ boot() { # ROOT: must be called inside the new namespaces.
     mount -t tmpfs -o mode=755 none "$root/sys/fs/cgroup" && mkdir "$root/sys/fs/cgroup/systemd" &&
       mount -t cgroup -o none,name=systemd none "$root/sys/fs/cgroup/systemd" || return
   fi
-  cp "$QUORUMFS" "$root/run/quorumfs"
+  cp "$QUORUMFS" "$root/run/quorumfs" && ln -s /run/quorumfs "$root/usr/local/bin/" &&
+    cp /lib/systemd/system/nginx.service "$root/run/units" || return
   sed "s,/usr/bin/quorumfs,/run/quorumfs," "$top/fs/dist/quorumfs@.service" >"$root/run/units/quorumfs@.service"
-  for directory in sysinit basic shutdown boot; do
+  for directory in sysinit basic shutdown boot multi-user; do
     printf '[Unit]\nDefaultDependencies=no\n' >"$root/run/units/$directory.target"
   done
-  exec chroot "$root" /usr/bin/env -i container=test SYSTEMD_UNIT_PATH=/run/units PATH=/usr/sbin:/usr/bin \
-    /lib/systemd/systemd --system --unit=boot.target --show-status=no
+  exec chroot "$root" /usr/bin/env -i container=test SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/units \
+    PATH=/usr/sbin:/usr/bin /lib/systemd/systemd --system --unit=boot.target --show-status=no
 }
 in_system() { # COMMAND...
-  limited 90 nsenter --target "$init" --mount --pid --uts --ipc --cgroup --root \
-    --wd env PATH=/usr/sbin:/usr/bin bash -c "$*"
+  limited 90 nsenter --target "$init" --mount --pid --uts --ipc --net --cgroup --root \
+    --wd env PATH=/usr/local/bin:/usr/sbin:/usr/bin bash -c "$*"
 }
 is_booted() {
   read -r init _ <"/proc/$system/task/$system/children" # The file has no final newline, so `read` reports a failure.
@@ -128,7 +132,7 @@ fi
 export -f boot
 export top QUORUMFS hierarchy init killed
 (echo "$BASHPID" >"$group/cgroup.procs" && exec setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child \
-  --uts --ipc --cgroup bash -c "boot '$work/root'") >"$work/boot" 2>&1 &
+  --uts --ipc --net --cgroup bash -c "boot '$work/root'") >"$work/boot" 2>&1 &
 system=$!
 within 60 is_booted || diag "$(cat "$work/boot")"
 main_pid() { in_system systemctl show -P MainPID quorumfs@run-kv; }
@@ -152,6 +156,20 @@ passes "systemd restarts the unit after a crash" within 60 is_back
 is "$(in_system 'exec 8</run/kv/k; systemctl stop quorumfs@run-kv
   systemctl show -P Result -P ActiveState quorumfs@run-kv
   grep -c /run/kv /proc/self/mountinfo')" $'success\ninactive\n0' "systemd stops the unit while a file is open"
+
+configure() { in_system "quorumfs put -q /mnt/kv/nginx/nginx.conf 'events {} http { server { listen 80; $1 } }'"; }
+answers() { [ "$(in_system 'exec 3<>/dev/tcp/127.0.0.1/80; echo GET / >&3; cat <&3')" = "$1" ]; }
+in_system 'quorumfs mount -q -o store=/var/lib/quorumfs/mnt-kv /mnt/kv' 2>/dev/null && configure 'return 200 one;'
+in_system "set -e; $(guide=configuration.md recipe "Reload a service")" >"$work/said" 2>&1
+is $? 0 "the guide's units are installed"
+passes "nginx starts from the copy" within 60 answers one
+configure 'return 200 two;'
+passes "it is reloaded after a change" within 60 answers two
+configure 'broken;'
+in_system 'quorumfs umount -q /mnt/kv && systemctl stop nginx nginx-sync && systemctl start nginx nginx-sync'
+passes "it starts from the last good copy while the store is away" within 60 answers two
+in_system 'systemctl start quorumfs@mnt-kv' && configure 'return 200 three;'
+passes "it follows the store again when that is back" within 60 answers three
 kill -KILL "$init"
 wait "$system" 2>/dev/null
 find "$group" -depth -type d -exec rmdir {} \;
