@@ -89,3 +89,8 @@ gboolean qfs_store_check_read_only(const QfsStore *store, const QfsEngineConfig 
  * other replicas. Once a majority is converted, the store works, so the check no longer fails: each
  * remaining node waits for space on its own. */
 gboolean qfs_store_check_conversion(const QfsStore *store, GError **error);
+
+/* Fails if a node has the mark of a move. */
+gboolean qfs_store_check_nodes_not_moved(const QfsStore *store, GError **error);
+/* Removes those marks from a store that has been revived, perhaps while the disk of a node was away. */
+void qfs_store_unmark_nodes(const QfsStore *store);

@@ -1,8 +1,7 @@
 /* store_retired.c - writes and reads the marks of a store that `quorumfs copy --move` has replaced.
  *
- * A mark is the line "ID to SUCCESSOR". The one in the store's directory is enough to retire the store. The nodes have
- * their own, because they can be mounted without that directory. Those count only for the store with that ID, so that
- * a retired disk does not stop another store.
+ * A mark is the line "ID to SUCCESSOR". The one in the store's directory decides whether the store is retired. The
+ * nodes have their own, which count only for a mount without that directory, and only for the store with that ID.
  */
 #include "cluster/embedded/runtime/store_private.h"
 
@@ -10,6 +9,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #define TO " to "
 #define MARK_BYTES_MAX (2 * PATH_MAX)
@@ -40,15 +40,29 @@ gboolean qfs_store_check_not_moved(const char *dir, char **out_successor, GError
   return mark != NULL && fail_as_moved(mark, out_successor, error);
 }
 
-gboolean qfs_node_check_not_moved(const char *node_dir, const char *uuid, char **out_successor,
-                                  GError **error) {
-  g_autofree char *path = g_build_filename(node_dir, QFS_NODE_MOVED_FILE, NULL);
-  if (qfs_presence(path, NULL) != QFS_PRESENT)
-    return TRUE; /* A failed disk must not stop the store. */
-  g_autofree char *mark = read_mark(path, error);
-  if (mark == NULL)
-    return FALSE;
-  return !g_str_has_prefix(mark, uuid) || fail_as_moved(mark, out_successor, error);
+/* Returns the mark of the node with the index `i`, or NULL. A failed disk must not stop the store. */
+static char *read_node_mark(const QfsStore *store, guint i) {
+  g_autofree char *path = g_build_filename(store->node_dirs[i], QFS_NODE_MOVED_FILE, NULL);
+  g_autofree char *mark = read_mark(path, NULL);
+  return mark != NULL && g_str_has_prefix(mark, store->conf.uuid) ? g_steal_pointer(&mark) : NULL;
+}
+
+gboolean qfs_store_check_nodes_not_moved(const QfsStore *store, GError **error) {
+  for (guint i = 0; i < store->conf.places; i++) {
+    g_autofree char *mark = read_node_mark(store, i);
+    if (mark != NULL)
+      return fail_as_moved(mark, NULL, error);
+  }
+  return TRUE;
+}
+
+void qfs_store_unmark_nodes(const QfsStore *store) {
+  for (guint i = 0; i < store->conf.places; i++) {
+    g_autofree char *mark = read_node_mark(store, i),
+                    *path = g_build_filename(store->node_dirs[i], QFS_NODE_MOVED_FILE, NULL);
+    if (mark != NULL)
+      unlink(path);
+  }
 }
 
 gboolean qfs_store_write_moved(const char *path, const char *uuid, const char *successor,

@@ -3,6 +3,7 @@
 
 #include "fs/cli/client/info.h"
 #include "fs/cli/client/key.h"
+#include "fs/cli/common/background_job.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/output.h"
 #include "fs/cli/copy/settings.h"
@@ -91,8 +92,6 @@ static char **read_marks(const CopyEndpoint *endpoint, QfsRetirement *state) {
     *state->uuid = '\0';
   g_autofree char *successor = NULL;
   qfs_store_check_not_moved(endpoint->store, &successor, NULL);
-  for (char **dir = dirs; successor == NULL && *dir != NULL; dir++)
-    qfs_node_check_not_moved(*dir, state->uuid, &successor, NULL);
   g_strlcpy(state->moved_to, successor != NULL ? successor : "", sizeof state->moved_to);
   return dirs;
 }
@@ -281,8 +280,21 @@ static int retire_embedded(CopyMove *move, const char *successor) {
   return info != NULL ? CLI_OK : fail_as_changed("");
 }
 
-int copy_move_finish(CopyMove *move) {
-  const int status = copy_settings_hand_over(move->target, move->source, move->shares_etcd);
+static int judge_scrub(const CliStoreInfo *target) {
+  if (target->scrub.last_lost == 0)
+    return CLI_OK;
+  cli_fail(CLI_CODE_IO,
+           "copy: the source was not retired, because files that the target had from an "
+           "earlier copy are damaged; move into a new store");
+  return CLI_FAILED;
+}
+
+int copy_move_finish(CopyMove *move, gboolean has_unread_files) {
+  static const CliJob scrub = {
+      .command = "copy", .job = QFS_JOB_SCRUB, .access = CLI_HARMLESS, .on_finished = judge_scrub};
+  int status = has_unread_files ? cli_run_job(move->target->mounted->path, &scrub) : CLI_OK;
+  if (status == CLI_OK)
+    status = copy_settings_hand_over(move->target, move->source, move->shares_etcd);
   if (status != CLI_OK)
     return status;
   g_autoptr(GError) error = NULL;

@@ -29,8 +29,9 @@ typedef struct {
 int copy_move_begin(CopyMove *move);
 /* Checks the places of the target's nodes, when only the source is mounted. */
 int copy_move_check_nodes(CopyMove *move);
-/* After a complete copy, passes the settings on, retires the source, and unmounts both stores. */
-int copy_move_finish(CopyMove *move);
+/* After a complete copy, passes the settings on, retires the source, and unmounts both stores. If the copy has
+ * left files of the target unread, it first verifies the target. */
+int copy_move_finish(CopyMove *move, gboolean has_unread_files);
 /* Adds the outcome to `result`, and returns it as allocated lines. */
 char *copy_move_report(const CopyMove *move, json_t *result);
 

@@ -495,7 +495,11 @@ static char *advise_creation(const CliMountRequest *flags, const QfsOptions *opt
   g_autoptr(GPtrArray) kept = g_ptr_array_new_with_free_func(g_free);
   if (!options->is_etcd)
     g_ptr_array_add(kept, qfs_options_escape("store=", options->engine.store));
-  for (char **list = flags->lists; list != NULL && *list != NULL; list++) {
+  /* Those of a store in etcd may come from a dead mount. */
+  g_autofree char *in_effect = qfs_options_others(options);
+  char *etcd_lists[] = {in_effect, NULL};
+  for (char **list = options->is_etcd ? etcd_lists : flags->lists; list != NULL && *list != NULL;
+       list++) {
     g_auto(GStrv) items = qfs_options_split(*list);
     for (char **item = items; *item != NULL; item++) {
       g_autofree char *name = qfs_options_name_of(*item);

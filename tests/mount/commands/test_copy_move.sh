@@ -51,6 +51,10 @@ cp old/node-1/replica.moved new/node-1
 is "$(value_in new)" red "a node's mark stops no other store"
 cp -a old/moved marker && bash -c "$(jq -r .undo_command <<<"$result")"
 is "$(value_in old)" blue "the printed command revives the source"
+cp marker old/node-3/replica.moved
+fails_with 1 "differs" "a node that was away meanwhile does not make a move a repeat" \
+  bash -c "quorumfs copy --move old new 2>&1 | tail -n 1 >&2; exit \${PIPESTATUS[0]}"
+is "$(value_in old) $(existing old/node-3/replica.moved)" "blue " "and loses its mark at the next mount"
 mv marker old/moved && touch old/node-1/other && bash -c "$(jq -r .erase_command <<<"$result")"
 passes "the other one erases its values" not grep -rqa blue old
 is "$(find old/node-* -mindepth 1)" old/node-1/other "and only the store's own files"

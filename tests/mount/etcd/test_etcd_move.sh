@@ -87,4 +87,13 @@ ETCDCTL_ENDPOINTS=$(member_url 2) bash -c "$(jq -r .erase_command <<<"$result")"
 is "$(etcd_ctl get --keys-only --prefix /plain/ | xargs)" /plain/format \
   "the other one names its cluster, and erases all but the mark"
 mount_is_refused "$plain" "this store was moved to $work/second" "a mount then creates no empty store"
+fails_with 2 "has been erased" "nor does the command that would have revived it" quorumfs takeover -o "$plain"
+
+earlier=$(etcd_options),timeout=60s,$(own_place /earlier),compact=0
+quorumfs copy -q second "$earlier" 2>/dev/null && find_objects -path '*/of-earlier/*/*' -print | while read -r \
+  object; do
+  remove_object "$object"
+done
+fails_with 1 "are damaged" "a move verifies the files of an earlier copy" quorumfs copy -q --move second "$earlier"
+is_empty "$(existing second/moved)" "and does not retire its source then"
 finish

@@ -43,8 +43,12 @@ fails_with 2 "already mounted" "--reuse does not excuse --create" \
 
 if is_over_etcd; then
   fails_with 2 " mount --create -o " "a mistyped prefix is an error" mount_again "$work/a" ,prefix=/quorumf
+  mount_store || exit 1
+  kill_daemon
   etcd_ctl del --prefix '' >/dev/null
-  fails_with 2 "that etcd has its data" "so is an emptied etcd" mount_again "$work/a"
+  fails_with 2 "endpoints=$etcd_endpoints" "the advice for a dead mount has its options" "$QUORUMFS" mount "$mnt"
+  "$QUORUMFS" umount -q "$mnt"
+  fails_with 2 "that etcd has its data" "an emptied etcd is an error" mount_again "$work/a"
   is_empty "$(etcd_ctl get --prefix --keys-only '')" "etcd stays empty"
 fi
 finish
