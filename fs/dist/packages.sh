@@ -89,7 +89,7 @@ system,release dpkg-dev           has_command dpkg-shlibdeps
 system       nfs-ganesha          has_command ganesha.nfsd
 system       nfs-ganesha-vfs      has_ganesha_vfs
 full         nginx-light          has_command nginx
-full,system  nodejs               has_command node
+system       nodejs               has_command node
 system       npm                  has_command npm
 system,bench postgresql           has_command pg_createcluster
 kernel       busybox-static       has_static_busybox
