@@ -90,6 +90,39 @@ static void test_writes_succeed_with_two_hanging_replicas(void) {
   harness_free(harness);
 }
 
+static void test_write_outlives_the_two_replicas_that_have_it(void) {
+  /* Node 1 is slow but in sync, so a write reaches only nodes 4 and 5, which then crash. The
+   * write is still in flight, so qfs_writes_dispatch must send it to the new replicas. */
+  g_autofree char *key = NULL;
+  Harness *harness = harness_with_value(&key);
+  const guint64 old_seq = harness_row(harness, 1, key)->seq;
+  harness_slow_down(harness, 1, HARNESS_TYPE(APPLY), 3600 * HARNESS_SECOND);
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  const guint64 new_seq = harness_row(harness, 4, key)->seq;
+  g_assert_cmpuint(new_seq, >, old_seq);
+  g_assert_cmpuint(harness_row(harness, 5, key)->seq, ==, new_seq);
+  g_assert_cmpuint(harness_row(harness, 1, key)->seq, ==, old_seq);
+  g_assert_false(harness_is_out_of_sync(harness, GUINT_TO_POINTER(1)));
+
+  harness_set_down(harness, NODES(4, 5));
+  harness_slow_down(harness, 1, 0, 0); /* The first message remains delayed. */
+  harness_assert_value(harness, key, "new");
+  harness_wait_idle(harness, NODES(1, 2, 3));
+  for (guint node = 1; node <= 3; node++) {
+    const QfsRecord *row = harness_row(harness, node, key);
+    g_assert_nonnull(row);
+    g_assert_cmpuint(row->seq, ==, new_seq);
+  }
+  harness_assert_value(harness, key, "new");
+  g_assert_cmpint(harness_put(harness, key, "newer"), ==, QFS_OK);
+  harness_assert_value(harness, key, "newer");
+
+  harness_set_down(harness, 0);
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  harness_assert_value(harness, key, "newer");
+  harness_free(harness);
+}
+
 static void test_write_notices_unreachable_replicas_while_it_reads(void) {
   /* Two of a key's three replicas become unreachable, at any time between two periodic pings. A
    * write must first read the key from two replicas, and must still succeed. */
@@ -686,6 +719,8 @@ void add_slow_scenarios(void) {
               test_node_is_suspected_only_if_it_blocks_writes);
   harness_add("/slow/writes-succeed-with-two-hanging-replicas",
               test_writes_succeed_with_two_hanging_replicas);
+  harness_add("/slow/write-outlives-the-two-replicas-that-have-it",
+              test_write_outlives_the_two_replicas_that_have_it);
   harness_add("/slow/write-notices-unreachable-replicas-while-it-reads",
               test_write_notices_unreachable_replicas_while_it_reads);
   harness_add("/slow/get-uses-replicas-that-respond-again",
