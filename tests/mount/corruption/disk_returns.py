@@ -4,6 +4,7 @@ Usage: disk_returns.py MOUNT DISK. It reads commands from standard input, and an
 
   write   start the programs, and wait until each has synced several times
   unplug  make the filesystem on DISK drop its unsynced data and fail, while the programs run
+  cut     make it fail without writing to the store first
   check   stop the programs, sync the files that are still open, and compare
 """
 
@@ -96,9 +97,14 @@ class Program(threading.Thread):
                 self.has_synced.set()
 
 
+def cut():
+    device = os.open(disk, os.O_RDONLY)
+    fcntl.ioctl(device, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
+    os.close(device)
+
+
 def unplug():
     """Appends to synced files just before the outage, so that all nodes lose the appended bytes."""
-    device = os.open(disk, os.O_RDONLY)
     files = []
     for _ in range(8):
         data = random.randbytes(200000)
@@ -110,8 +116,7 @@ def unplug():
         more = random.randbytes(200000)
         append(fd, more)
         unsynced.append((fd, path, covered[path] + more))
-    fcntl.ioctl(device, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
-    os.close(device)
+    cut()
 
 
 def problems():
@@ -142,6 +147,8 @@ for command in map(str.strip, sys.stdin):
         found = [f"{program.step.__name__} fails" for program in programs if not program.has_synced.wait(60)]
     elif command == "unplug":
         unplug()
+    elif command == "cut":
+        cut()
     else:
         for program in programs:
             program.must_stop.set()

@@ -58,7 +58,7 @@ passes "a scrub finds no loss" "$QUORUMFS" scrub "$mnt"
 mkdir "$mnt/unread" && head -c 3200000 /dev/urandom | split -b 16000 - "$mnt/unread/" && unmount_store || exit 1
 : >"$work/log"
 store=$work/outside mount_store && within 60 is_durable && sync -f "$disk" || exit 1
-ask unplug >/dev/null
+ask cut >/dev/null # After a write, a failed sync could stop the nodes before they read.
 passes "reads fail while the disk is away" not cat "$mnt"/unread/{a..g}{a..e}
 passes "the nodes take that for corruption" grep -q "is repairing its replica" "$work/log"
 umount --lazy "$disk"
