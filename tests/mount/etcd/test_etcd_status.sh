@@ -86,7 +86,7 @@ fails_with 1 "Input/output error" "a large write(2) fails with EIO while the obj
 expect_status 2 "requests to the S3 object store, which holds the large files, are failing" "$work/hasty"
 plain=$(etcd_options),timeout=10000ms
 start_s3 tls || exit 1
-mount_is_refused "$plain,prefix=/quorumfs-new" s3+https \
+creation_is_refused "$plain,prefix=/quorumfs-new" s3+https \
   "a first mount fails with http:// to an object store that uses TLS"
 kill_s3 && start_s3 || exit 1
 passes "large writes succeed when the object store is back" within 60 cp "$work/long" "$work/hasty/long"
