@@ -84,7 +84,7 @@ is "$(verbs_by_ioctl O_RDWR | xargs)" "$reading" "no ioctl changes anything, eve
 # ---- A daemon of another protocol ----
 ln -s "$(dirname "$QUORUMFS")/tests/lib/otherprotocol.so" "$work/other.so" # LD_PRELOAD cannot hold a path with spaces.
 other() { limited 120 env LD_PRELOAD="$work/other.so" "$QUORUMFS" "$@"; }
-q snapshot create -q kept . || exit 1
+is_over_etcd || q snapshot create -q kept . || exit 1
 for line in "gc ." "gc --dry-run ." "gc --history ." "gc --history --dry-run ." "scrub ." "scrub --quick ." \
   "partition ." "partition . heal" "snapshot list ." "snapshot create new ." "snapshot delete kept ." "watch ." \
   "nodes ." "nodes --json ." "nodes . 1 down" "config ." "config . sync=on" "log txn" "diff kept ." \
@@ -93,9 +93,10 @@ for line in "gc ." "gc --dry-run ." "gc --history ." "gc --history --dry-run ." 
   fails_with 1 "different version of quorumfs" "'$line' refuses a daemon of another protocol" other "${words[@]}"
 done
 fails_with 2 "different version of quorumfs" "so does get" other get --json txn/reused
-is "$(ls .quorumfs/snapshots) $(cat txn/reused)" "kept v" "those commands have changed nothing"
+is "$(cat txn/reused)" v "those commands have changed no key"
+is_over_etcd || is "$(ls .quorumfs/snapshots)" kept "and no snapshot"
 passes "status works with such a daemon" other status .
-passes "so does mount --reuse" other mount --reuse -o "store=$store" "$mnt"
+passes "so does mount --reuse" other mount --reuse -o "${store_options:-store=$store}" "$mnt"
 
 cd / && passes "and so does umount" other umount "$mnt"
 reap "$daemon"
