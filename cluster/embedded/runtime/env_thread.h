@@ -114,7 +114,7 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
 /* Returns the token for validating cached records (QfsEngineOps.validity), without taking a
  * lock. */
 guint64 qfs_env_thread_validity(QfsEnvThread *self);
-/* Returns the usual replicas of `key`, together with the nodes that currently substitute for
+/* Returns the usual replicas of `key`, without the nodes that currently substitute for
  * unavailable replicas. */
 QfsNodeSet qfs_env_thread_replica_set(QfsEnvThread *self, const char *key);
 /* Fills in `out` with qfs_coordinator_status. Leaves it unchanged if the coordinator is not

@@ -61,7 +61,7 @@ static int print_rows(GBytes *data) {
 }
 
 int cli_get_replicas(const char *path) {
-  g_autoptr(CliPath) found = cli_find_key(path, CLI_PATH_FOLLOW);
+  g_autoptr(CliPath) found = cli_find_key(path, 0);
   if (found == NULL || cli_refuse_reserved(path, found->key))
     return GET_ERROR;
   g_autoptr(GError) error = NULL;

@@ -14,6 +14,9 @@ quorumfs put -q --timestamp 20 dir/sky blue
 passes "every replica gets a value" within 60 shows dir/sky "value:20 value:20 value:20"
 echo a >first && ln first second
 passes "a hard link shows its file, as the attribute does" within 60 agrees second
+ln -s nowhere link
+shows_link() { [ "$(rows link | tr -d 0-9)" = "symlink: symlink: symlink:" ]; }
+passes "a symbolic link is not followed" within 60 shows_link
 quorumfs get --replicas dir/never >"$work/said"
 is "$? $(xargs <"$work/said")" "1 node holds timestamp 1 none - 2 none - 3 none -" \
   "a key that never existed has no record"
@@ -43,4 +46,14 @@ if needs_root "other users"; then
     setpriv --reuid 1234 --regid 1234 --clear-groups "$work/program" get --replicas "$mnt/dir/sky"
 fi
 cd /
+
+unmount_store && store=$work/larger && mount_store nodes=4,replicas=3,faults || exit 1
+quorumfs put -q --timestamp 20 "$mnt/sky" blue && within 60 shows "$mnt/sky" "value:20 value:20 value:20"
+node=$(quorumfs get --json --replicas "$mnt/sky" | jq '.nodes[0].number')
+quorumfs nodes -q "$mnt" "$node" down && quorumfs put -q --timestamp 30 "$mnt/sky" grey
+has_substitute() {
+  [ "$(quorumfs get --replicas "$mnt/sky" | sed '1d; s/^[0-9] *//' | LC_ALL=C sort | xargs)" = \
+    "down - value 30 value 30 value 30 (stands in)" ]
+}
+passes "a stopped replica is down, and another node stands in" within 60 has_substitute
 finish

@@ -196,9 +196,6 @@ void qfs_coordinator_configure(QfsCoordinator *c, const QfsSettings *settings) {
 void qfs_coordinator_pin(QfsCoordinator *c, QfsObjectId object) {}
 void qfs_coordinator_unpin(QfsCoordinator *c, QfsObjectId object) {}
 void qfs_coordinator_discard(QfsCoordinator *c, QfsObjectId object) {}
-QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *c, const char *key) {
-  return 0;
-}
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *c, const char *key) {
   return 0;
 }
