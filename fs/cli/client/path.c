@@ -1,6 +1,7 @@
 /* path.c - walks a path on descriptors. See path.h. */
 #include "fs/cli/client/path.h"
 
+#include "fs/cli/client/link_trust.h"
 #include "fs/cli/client/probe.h"
 #include "storage/os/process.h"
 
@@ -106,7 +107,7 @@ static LinkTrust trust_of(const Walk *walk, gboolean is_last) {
   const CliPath *at = walk->at;
   const uid_t owner = at->st.stx_uid;
   struct stat dir;
-  if (owner == 0 || qfs_is_same_user(owner, geteuid()))
+  if (cli_is_root_or_caller(owner))
     return LINK_TRUSTED;
   const gboolean is_shared = fstat(at->dir, &dir) != 0 || (dir.st_mode & (S_IWGRP | S_IWOTH)) != 0;
   if (qfs_uid_is_unmapped(owner)) {
@@ -127,7 +128,7 @@ static gboolean check_link(const Walk *walk, const char *link, uid_t owner, Link
                                             "who is unknown in this user namespace"};
   const CliPath *target = walk->at;
   if (trust == LINK_TRUSTED || (walk->flags & CLI_PATH_CHANGES) == 0 ||
-      (trust == LINK_TO_OWN_TARGET && target->error == 0 && target->st.stx_uid == owner))
+      (trust == LINK_TO_OWN_TARGET && cli_owns_target(owner, target)))
     return TRUE;
   return cli_set_failure(
       walk->error, CLI_CODE_DENIED, CLI_REASON_UNTRUSTED_LINK,

@@ -1,6 +1,7 @@
 /* access.c - gives a file of the copy the readers of its key, and never more.
  *
- * Only the owner may write to a file, because a change of the copy would bypass the check.
+ * Every file belongs to the caller, and nobody else may write to it, because a change of the copy would bypass the
+ * check. The owner of a key reads its copy through an entry of the ACL.
  */
 #include "fs/cli/sync/sync_private.h"
 
@@ -50,15 +51,13 @@ static gboolean is_impossible(int error) {
   return error == EPERM || error == EINVAL || error == EOPNOTSUPP;
 }
 
-/* Gives the file as much of its owner and group as the caller may, and stores its attributes in *out. */
-static gboolean give_away(int fd, const QfsScanAccess *access, struct stat *out) {
+/* Gives the file the group `gid` if the caller may, and stores its attributes in *out. */
+static gboolean try_group(int fd, gid_t gid, struct stat *out) {
   if (fstat(fd, out) != 0)
     return FALSE;
-  if (out->st_uid == access->uid && out->st_gid == access->gid)
+  if (out->st_gid == gid)
     return TRUE;
-  const gboolean is_given = fchown(fd, access->uid, access->gid) == 0 ||
-                            (is_impossible(errno) && fchown(fd, (uid_t)-1, access->gid) == 0);
-  return (is_given || is_impossible(errno)) && fstat(fd, out) == 0;
+  return fchown(fd, (uid_t)-1, gid) == 0 ? fstat(fd, out) == 0 : is_impossible(errno);
 }
 
 /* Returns the mode for a file without an ACL that has the owner and group in `st`. A user who may have moved to
@@ -74,28 +73,34 @@ static mode_t narrowed_mode(const QfsScanAccess *access, const struct stat *st) 
     others &= owner;
     owner |= R_OK; /* The caller has read the key. */
   }
-  return owner << OWNER_SHIFT | group << GROUP_SHIFT | others;
+  if (S_ISDIR(st->st_mode))
+    owner = S_IRWXO; /* The check may add files. */
+  return (owner << OWNER_SHIFT | group << GROUP_SHIFT | others) & COPIED_BITS;
+}
+
+/* Returns TRUE if the mode alone would take a right from a user of the key. */
+static gboolean needs_acl(const QfsScanAccess *access, uid_t owner) {
+  const mode_t mode = access->mode, of_owner = mode >> OWNER_SHIFT;
+  const mode_t differences = (of_owner ^ mode >> GROUP_SHIFT) | (of_owner ^ mode);
+  return access->acl_digest != 0 || (access->uid != owner && (differences & (R_OK | X_OK)) != 0);
 }
 
 gboolean sync_rights_give(int fd, const SyncRights *rights) {
   const QfsScanAccess *access = &rights->access;
   struct stat st;
-  if (!give_away(fd, access, &st))
+  if (!try_group(fd, access->gid, &st))
     return FALSE;
-  mode_t mode = narrowed_mode(access, &st);
-  gsize len = 0;
-  const void *acl =
-      rights->acl != NULL ? qfs_xattrs_find(rights->acl, QFS_XATTR_ACCESS_ACL, &len) : NULL;
-  const gboolean has_same_owners = st.st_uid == access->uid && st.st_gid == access->gid;
-  /* The kernel ignores an ACL whose mask is empty, even the entries that deny. */
-  const gboolean has_mask = (access->mode & COPIED_BITS & S_IRWXG) != 0;
-  if (acl != NULL && has_same_owners && has_mask) {
-    if (fsetxattr(fd, QFS_XATTR_ACCESS_ACL, acl, len, 0) == 0)
-      mode = access->mode;
-    else if (!is_impossible(errno))
+  const mode_t mode = narrowed_mode(access, &st);
+  if (st.st_gid == access->gid && needs_acl(access, st.st_uid)) {
+    QfsProtection key = {.uid = access->uid, .gid = access->gid, .mode = access->mode};
+    if (rights->acl != NULL)
+      key.acl = qfs_xattrs_find(rights->acl, QFS_XATTR_ACCESS_ACL, &key.acl_len);
+    g_autoptr(GBytes) acl = qfs_acl_for_read_only_copy(&key, st.st_uid, mode >> OWNER_SHIFT);
+    if (fsetxattr(fd, QFS_XATTR_ACCESS_ACL, g_bytes_get_data(acl, NULL), g_bytes_get_size(acl),
+                  0) == 0)
+      return TRUE;
+    if (!is_impossible(errno))
       return FALSE;
   }
-  if (S_ISDIR(st.st_mode) && st.st_uid == geteuid())
-    mode |= S_IRWXU; /* The check may add files. */
-  return fchmod(fd, mode & COPIED_BITS) == 0;
+  return fchmod(fd, mode) == 0;
 }

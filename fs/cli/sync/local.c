@@ -1,6 +1,6 @@
 /* local.c - the directory LOCAL: its lock, its copies and the link `current`.
  *
- * Other users may own directories inside a copy, so nothing here follows a link or enters a mount below LOCAL.
+ * A copy may contain links to anywhere, so nothing here follows a link or enters a mount inside one.
  */
 #include "fs/cli/sync/sync_private.h"
 
@@ -62,6 +62,11 @@ gboolean sync_local_find_current(const SyncLocal *local, char **out) {
     return refuse_foreign(local, SYNC_CURRENT);
   *out = g_steal_pointer(&name);
   return TRUE;
+}
+
+gboolean sync_local_has_current(const SyncLocal *local) {
+  struct stat st;
+  return fstatat(local->dir, SYNC_CURRENT, &st, 0) == 0 && S_ISDIR(st.st_mode);
 }
 
 static gboolean check_names(const SyncLocal *local) {
@@ -128,6 +133,8 @@ SyncLocal *sync_local_open(const char *path) {
              path, mount->path);
     return NULL;
   }
+  if (!sync_check_parents(found))
+    return NULL;
   g_autoptr(SyncLocal) local = g_new(SyncLocal, 1);
   *local = (SyncLocal){.path = g_strdup(found->absolute), .lock = -1};
   local->dir = open_or_create(found);
@@ -181,10 +188,22 @@ gboolean sync_local_flush(const SyncLocal *local) {
   return fsync(local->dir) == 0 || fail(local->path, "write to the disk the new link in");
 }
 
-gboolean sync_local_close_copy(const SyncLocal *local, const char *name) {
+static gboolean close_copy(const SyncLocal *local, const char *name) {
   g_auto(CliFd) copy = cli_open_below(local->dir, name, O_RDONLY | O_DIRECTORY);
-  const gboolean is_closed = copy >= 0 ? fchmod(copy, S_IRWXU) == 0 : errno == ENOENT;
-  return is_closed || fail(local->path, "close the previous copy in");
+  const gboolean is_absent = copy < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP);
+  return is_absent || (copy >= 0 && fchmod(copy, S_IRWXU) == 0) ||
+         fail(local->path, "close an earlier copy in");
+}
+
+gboolean sync_local_close_copies(const SyncLocal *local, const char *spared) {
+  g_autoptr(GPtrArray) names = cli_list_names(local->dir);
+  if (names == NULL)
+    return fail(local->path, "list");
+  gboolean are_closed = TRUE;
+  for (guint i = 0; i < names->len; i++)
+    if (is_copy(names->pdata[i]) && g_strcmp0(names->pdata[i], spared) != 0)
+      are_closed &= close_copy(local, names->pdata[i]);
+  return are_closed;
 }
 
 /* ---- Removing ---- */

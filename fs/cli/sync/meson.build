@@ -1,1 +1,1 @@
-program_sources += files('access.c', 'local.c', 'state.c', 'sync.c', 'write.c', )
+program_sources += files('access.c', 'links.c', 'local.c', 'parents.c', 'state.c', 'sync.c', 'write.c', )

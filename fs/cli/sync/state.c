@@ -2,7 +2,6 @@
 #include "fs/cli/sync/sync_private.h"
 
 #include "fs/cli/client/info.h"
-#include "fs/cli/client/key.h"
 #include "fs/cli/common/error.h"
 #include "fs/cli/common/find.h"
 
@@ -84,71 +83,6 @@ static Outcome confirm_way(const SyncState *state, const CliPath *top) {
   return is_same && gates_equal(gates, state->gates) ? READ_DONE : READ_STALE;
 }
 
-/* ---- Symbolic links ---- */
-
-static guint depth_of(const CliListed *file) {
-  guint depth = 0;
-  for (; file->parent != NULL; file = file->parent)
-    depth++;
-  return depth;
-}
-
-/* Returns TRUE if the relative `target` never leaves the tree, from a directory at `depth`. */
-static gboolean stays_inside(const char *target, guint depth) {
-  g_auto(GStrv) names = g_strsplit(target, "/", -1);
-  for (char **name = names; *name != NULL; name++) {
-    const gboolean climbs = strcmp(*name, "..") == 0;
-    if (climbs && depth == 0)
-      return FALSE;
-    if (climbs)
-      depth--;
-    else if (**name != '\0' && strcmp(*name, ".") != 0)
-      depth++;
-  }
-  return TRUE;
-}
-
-/* Points `link` to `key`, which is relative to the tree. */
-static void retarget(CliListing *listing, CliListed *link, const char *key) {
-  g_autoptr(GString) target = g_string_new(NULL);
-  for (guint depth = depth_of(link->parent); depth > 0; depth--)
-    g_string_append(target, "../");
-  g_string_append(target, *key != '\0' ? key : ".");
-  g_clear_pointer(&link->value.bytes, g_bytes_unref);
-  link->has_value = FALSE;
-  cli_listing_begin_content(listing, link, TRUE);
-  cli_listing_add_content(listing, link, target->str, target->len);
-  cli_listing_end_content(listing, link);
-}
-
-/* A link into the store would show unchecked values, and fail during an outage. One that leads to a key of the tree
- * is therefore pointed to the copy, and any other is refused. */
-static gboolean adapt_link(CliListing *listing, CliListed *link, const CliPath *top) {
-  g_autofree char *target = g_strndup(g_bytes_get_data(link->value.bytes, NULL), link->size);
-  const gboolean is_relative = *target != '/';
-  if (is_relative && stays_inside(target, depth_of(link->parent)))
-    return TRUE;
-  g_autofree char *parent = g_build_filename(top->absolute, link->parent->key, NULL),
-                  *path = g_canonicalize_filename(target, parent),
-                  *given = g_canonicalize_filename(listing->path, NULL);
-  const char *const tops[] = {top->absolute, given};
-  for (gsize i = 0; i < G_N_ELEMENTS(tops); i++) {
-    if (cli_is_within(path, tops[i])) {
-      const char *rest = path + strlen(tops[i]);
-      retarget(listing, link, rest + (*rest == '/'));
-      return TRUE;
-    }
-  }
-  if (!is_relative && !cli_is_within(path, top->store->path))
-    return TRUE;
-  g_autofree char *name = g_build_filename(listing->path, link->key, NULL);
-  cli_refuse(CLI_CODE_FAILED, CLI_REASON_WRONG_TYPE,
-             "sync: nothing was published, because the link %s leads to %s, which the copy would "
-             "lack; sync a directory that contains both, or --exclude the link",
-             name, path);
-  return FALSE;
-}
-
 /* ---- The files ---- */
 
 /* A scan has only the digest of an ACL. */
@@ -173,7 +107,7 @@ static Outcome examine(SyncState *state, CliListed *file, const CliPath *top) {
     return READ_DONE;
   state->n_keys += S_ISDIR(mode) ? 0 : 1;
   if (S_ISLNK(mode))
-    return adapt_link(state->listing, file, top) ? READ_DONE : READ_FAILED;
+    return sync_link_adapt(state->listing, file, top) ? READ_DONE : READ_FAILED;
   if (S_ISREG(mode) || S_ISDIR(mode))
     return file->access.acl_digest != 0 ? read_acl(state, file, top) : READ_DONE;
   g_autofree char *path = g_build_filename(state->listing->path, file->key, NULL);

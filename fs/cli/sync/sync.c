@@ -34,6 +34,13 @@ typedef struct {
   gboolean is_hook_due;
 } Sync;
 
+/* Runs the shell commands `setup`, and then the user's `command`, whose output is kept out of the JSON. */
+static gboolean run_shell(const char *setup, const char *command, const char *directory, char **env,
+                          GError **error) {
+  g_autofree char *script = g_strconcat(cli_run.json ? "exec >&2; " : "", setup, command, NULL);
+  return cli_process_group_run(script, directory, env, error);
+}
+
 static gboolean run_check(const Sync *sync, int copy, const char *files, const char *target) {
   if (sync->check == NULL)
     return TRUE;
@@ -46,7 +53,8 @@ static gboolean run_check(const Sync *sync, int copy, const char *files, const c
   g_autofree char *directory = qfs_descriptor_path(top);
   g_auto(GStrv) env = g_environ_setenv(g_get_environ(), "PWD", path, TRUE);
   g_autoptr(GError) error = NULL;
-  if (cli_process_group_run(sync->check, directory, env, &error))
+  /* A file that the check renders may contain private keys. */
+  if (run_shell("umask 077; ", sync->check, directory, env, &error))
     return TRUE;
   cli_error("sync: nothing was published, because the check failed: %s", error->message);
   return FALSE;
@@ -54,7 +62,7 @@ static gboolean run_check(const Sync *sync, int copy, const char *files, const c
 
 static gboolean run_hook(Sync *sync) {
   g_autoptr(GError) error = NULL;
-  if (sync->hook != NULL && !cli_process_group_run(sync->hook, NULL, NULL, &error)) {
+  if (sync->hook != NULL && !run_shell("", sync->hook, NULL, NULL, &error)) {
     cli_error("sync: the copy is published, but the command of --exec failed: %s", error->message);
     return FALSE;
   }
@@ -101,18 +109,21 @@ static gboolean publish(Sync *sync, const char *path) {
   if (state == NULL || !sync_local_find_current(sync->local, &replaced))
     return FALSE;
   const gboolean is_known = replaced != NULL && g_strcmp0(replaced, sync->current) == 0;
-  if (is_known && sync->is_complete && sync_state_equal(sync->published, state))
+  const gboolean is_intact = is_known && sync->is_complete && sync_local_has_current(sync->local);
+  if (is_intact && sync_state_equal(sync->published, state))
     return TRUE;
   sync_local_prune(sync->local, sync->previous);
+  /* No earlier copy may show a key to somebody who has lost access to it. Only the published one must stay open
+   * until the switch. The second call repeats whatever fails here. */
+  const gboolean may_stay_open = is_intact && sync_state_keeps_readers(sync->published, state);
+  if (!may_stay_open)
+    sync_local_close_copies(sync->local, replaced);
   char *name = switch_to(sync, state);
   if (name == NULL) {
     sync_local_prune(sync->local, sync->previous);
     return FALSE;
   }
-  /* The previous copy must not show a key to somebody who has lost access to it. */
-  const gboolean may_stay_open =
-      replaced == NULL || (is_known && sync_state_keeps_readers(sync->published, state));
-  const gboolean is_protected = may_stay_open || sync_local_close_copy(sync->local, replaced);
+  const gboolean is_protected = may_stay_open || sync_local_close_copies(sync->local, name);
   sync->is_complete = sync_local_flush(sync->local) && is_protected;
   sync->is_hook_due = TRUE;
   note_private_mount(sync, state);

@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "fs/cli/client/path.h"
 #include "fs/cli/tree/listing.h"
 
 #define SYNC_CURRENT "current"
@@ -30,11 +31,16 @@ typedef struct {
 
 /* Reads the rights of the open file `fd`. The caller frees out->acl. */
 gboolean sync_rights_read(int fd, SyncRights *out);
-/* Gives the caller's new file `fd` those rights, or fewer if it cannot have the same owner, group and ACL. */
+/* Gives the caller's new file `fd` the same readers, or fewer if it cannot have the group or an ACL. */
 gboolean sync_rights_give(int fd, const SyncRights *rights);
 /* Makes the directory `fd` private, and keeps it from passing the group and the ACL of its parent on. */
 gboolean sync_rights_reset(int fd);
 gboolean sync_access_equal(const QfsScanAccess *a, const QfsScanAccess *b);
+
+/* ---- links.c ---- */
+
+/* Makes `link` lead to the same place from the copy as from the directory `top`, or refuses it. */
+gboolean sync_link_adapt(CliListing *listing, CliListed *link, const CliPath *top);
 
 /* ---- state.c ---- */
 
@@ -64,6 +70,11 @@ char *sync_files_path(const SyncState *state);
 /* Fills the empty, private directory `copy`, and then opens it to other users. `local` names it in messages. */
 gboolean sync_write(const SyncState *state, int copy, const char *local);
 
+/* ---- parents.c ---- */
+
+/* Refuses a LOCAL that another user could replace through a directory above it. */
+gboolean sync_check_parents(const CliPath *local);
+
 /* ---- local.c ---- */
 
 typedef struct {
@@ -79,13 +90,15 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(SyncLocal, sync_local_free)
 gboolean sync_local_is_gone(const SyncLocal *local);
 /* Sets *out to the newly allocated name of the published copy, or to NULL if there is none. */
 gboolean sync_local_find_current(const SyncLocal *local, char **out);
+/* Returns TRUE if `current` leads to a directory. Prints nothing. */
+gboolean sync_local_has_current(const SyncLocal *local);
 /* Creates an empty, private copy. Returns its descriptor, and its newly allocated name in *out_name. */
 int sync_local_begin_copy(const SyncLocal *local, char **out_name);
 /* Writes the open `copy` to the disk, and then points `current` to `target`. */
 gboolean sync_local_switch(const SyncLocal *local, int copy, const char *target);
 /* Writes `current` to the disk. */
 gboolean sync_local_flush(const SyncLocal *local);
-/* Keeps other users from entering a copy. Those who are inside can go on reading. */
-gboolean sync_local_close_copy(const SyncLocal *local, const char *name);
+/* Keeps other users from entering any copy but `spared`, which may be NULL. Those who are inside can go on reading. */
+gboolean sync_local_close_copies(const SyncLocal *local, const char *spared);
 /* Removes all copies but the published one and `spared`, which may be NULL. Only warns about those that stay. */
 void sync_local_prune(const SyncLocal *local, const char *spared);

@@ -83,7 +83,7 @@ static gboolean write_files(Writer *writer) {
     if (!file->is_excluded && !create(writer, file))
       return FALSE;
   }
-  /* A directory is given away only when everything below it is complete. */
+  /* A directory is opened to others only when everything below it is complete. */
   for (guint i = files->len; i-- > 0;) {
     const CliListed *file = files->pdata[i];
     if (S_ISDIR(file->access.mode) &&

@@ -24,6 +24,9 @@ is "$(once --json --exclude sub --exclude 'e*' kv/app local | jq -c '[.path, .ke
 is "$(cd local/current && echo *)" "hollow lease port twin" "--exclude omits names"
 once -q kv/app local --check 'sed s/^/port=/ "$PWD/port" >rendered; echo 1 >>twin' --exec 'cp local/current/rendered .'
 is "$(cat rendered local/current/port) $(count_copies local)" $'port=80\n80 2' "the check renders, and the hook follows"
+is "$(stat -c %a local/current/rendered)" 600 "a rendered file is private"
+is "$(once --json --check 'echo a' --exec 'echo b' kv/app local 2>said | jq .keys) $(xargs <said)" "7 a b" \
+  "the output of both commands stays out of the JSON"
 mv local moved
 is "$(cat moved/current/port)" 80 "LOCAL can be read at another path, as in a container"
 mv moved local
@@ -34,6 +37,12 @@ ln -s "$mnt/app/port" kv/app/sub/absolute && ln -s ../app/port kv/app/around && 
 ln -s "$work/kv/app/sub" kv/app/given && once -q kv/app local
 is "$(cd local/current && readlink sub/absolute around given system | xargs)" "../port port sub /etc/passwd" \
   "a link to a key of DIR leads to its copy"
+mkdir -p kv/links/v2/bin && echo right >kv/links/v2/x && echo wrong >kv/links/x && ln -s v2/bin kv/links/bin
+ln -s "$mnt" alias && ln -s "$work/alias/links/x" kv/links/aliased && ln -s "$mnt/links/bin/../x" kv/links/back
+ln -s later kv/links/rendered && ln -s /dev/stdout kv/links/log && ln -s /no/such/file kv/links/dangling
+once -q --check 'echo made >later' kv/links links | cat && echo unchecked >kv/links/x
+is "$(cat links/current/{aliased,back,rendered} | xargs)" "wrong right made" \
+  "also through an alias of the mount, after another link, or if the check creates it"
 rm kv/app/{sub/*,around,system,given,twin,lease,empty,port} && echo 80 >kv/app/port && once -q kv/app local
 
 # ---- Refusals ----
@@ -51,11 +60,15 @@ fails_with 1 "has no keys" "nor one whose keys are excluded" once --exclude port
 mkfifo kv/app/pipe
 fails_with 1 "special file" "nor one with a FIFO" once kv/app local
 rm kv/app/pipe
-for target in ../other "$mnt/other"; do
+ln -s .. kv/app/sub/up && ln -s /etc kv/exit
+for target in ../other "$mnt/other" sub/up/../other sub/up/../../outside absent/../../other "$work/alias/other" \
+  "$work/alias/exit/passwd"; do
   ln -sfn "$target" kv/app/link
   fails_with 1 "the copy would lack" "nor one with a link to ${target##"$work/"}" once kv/app local
 done
-rm kv/app/link
+ln -sfn link kv/app/link
+fails_with 1 "cannot be followed" "nor one with a loop of links" once kv/app local
+rm kv/app/{link,sub/up}
 fails_with 1 "the check failed" "nor a failed check" once --check 'mkdir -p a/b; chmod 0 a/b a; false' \
   --exec 'touch ran' kv/app local
 is "$(readlink local/current) $(count_copies local) $(existing ran)" "$good 1 " "the good copy stays, and nothing else"
@@ -65,7 +78,10 @@ mkdir -p used/copy.backup linked && ln -s /etc linked/current && mkdir -m 777 op
 fails_with 1 "contains copy.backup" "a LOCAL with other files is refused" once kv/app used
 fails_with 1 "contains current" "so is one with another link" once kv/app linked
 fails_with 1 "chmod go-w" "and one that others can change" once kv/app open
+fails_with 1 "chmod +t" "or replace" once kv/app open/new
 is "$(find used linked open -mindepth 1 | paste -sd " ")" "used/copy.backup linked/current" "they stay as they were"
+chmod +t open
+passes "a sticky directory above LOCAL is accepted" once kv/app open/new
 mkdir outside && touch outside/precious
 once -q --check "ln -s $work/outside out" kv/app local && once -q kv/app local && once -q kv/app local
 is "$(ls outside)" precious "the removal of a copy follows no link"
@@ -80,7 +96,7 @@ interrupt_each() { # FAULT CALL
   local n status wrong=''
   for ((n = 1; ; n++)); do
     round=$((round + 1))
-    quorumfs txn -q kv/steps put a $round$'\n' put sub/b $round$'\n'
+    quorumfs txn -q kv/steps put a "$round"$'\n' put sub/b "$round"$'\n'
     { strace -o trace -e "trace=$2" -e "inject=$2:$1:when=$n" "$QUORUMFS" sync -q --once kv/steps steps; } 2>said
     status=$?
     grep -q -e INJECTED -e SIGKILL trace || break
@@ -151,6 +167,8 @@ mkdir "$writer/release" && echo 88 >"$writer/release/port" && ln -sfn release "$
 passes "also when it is switched" reloads 88
 within 60 is_idle && rm -r local && echo 89 >"$writer/app/port"
 passes "a removed LOCAL is created again" reloads 89
+within 60 is_idle && rm -r local/copy.* && echo 89 >"$writer/app/port"
+passes "and so is a removed copy, although no value has changed" within 60 test -e local/current/port
 stop_sync
 
 quorumfs txn -q "$writer/bank" put a 0 put sub/b 0

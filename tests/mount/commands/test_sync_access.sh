@@ -31,6 +31,30 @@ chmod 604 mnt/above/app/secret && setfacl -m u:1001:w mnt/above/app/secret && on
 passes "an ACL whose mask only permits writing still denies" not reads 1001 local/current/secret
 setfacl -b mnt/above/app/secret && chmod 600 mnt/above/app/secret
 
+# ---- Keys and links of other users ----
+
+mkdir -p mnt/home/app/sub && echo good | tee mnt/home/app/{key,denied} >/dev/null && chown -R 1001 mnt/home
+chmod 700 mnt/home && chmod 600 mnt/home/app/key && once mnt/home/app local
+passes "the owner of a private key reads its copy" reads 1001 local/current/key
+is_empty "$(find local/copy.* ! -user 0 && as 1001 find local/current/ "$(realpath local/current/..)" -writable)" \
+  "but neither owns nor may change any file or gate"
+chmod 755 mnt/home && chmod 004 mnt/home/app/denied && once mnt/home/app local
+passes "an owner who may not read a key cannot read its copy" not reads 1001 local/current/denied
+passes "although others can" reads 1002 local/current/denied
+mkdir plain && mount -t ramfs -o mode=755 none plain && once mnt/home/app plain
+is "$(stat -c %u:%a plain/current/{key,denied} | xargs)" "0:600 0:400" "without ACLs, a copy has fewer readers"
+umount plain
+
+echo precious | tee precious own >/dev/null && chown 1001 own && ln -s "$work" mnt/home/app/exit
+for target in "$work/precious" "$work/absent" exit/precious; do
+  as 1001 ln -sfn "$target" mnt/home/app/link
+  fails_with 1 "belongs to user 1001" "another user's link to ${target#"$work/"} is refused" \
+    once --check 'echo rendered >link' mnt/home/app local
+done
+is "$(cat precious && existing absent)" precious "and the check writes nothing through it"
+as 1001 ln -sfn "$work/own" mnt/home/app/link
+passes "a link to that user's own file is copied" once mnt/home/app local
+
 # ---- Rights that change ----
 
 start_sync --batch 10ms "$mnt/above/app" local
@@ -48,16 +72,31 @@ passes "and no other" not reads 1002 local/current/program
 stop_sync
 setfacl -b mnt/above && chmod 755 mnt/above
 
+chmod 644 mnt/above/app/key
+start_sync --batch 10ms "$mnt/above/app" local --exec "[ ! -e fatal ] || kill -KILL \$PPID"
+within 60 is_idle && echo 3 >mnt/above/app/key && shows key 3 && within 60 is_idle
+touch fatal && chmod 600 mnt/above/app/key && reap "$syncer"
+is "$(count_copies local) $(as 1001 cat local/copy.*/keys/key 2>/dev/null)" "3 " \
+  "all earlier copies are closed before the hook runs"
+
 # ---- Ordinary callers, and directories that others have prepared ----
 
 install -d -o 1001 theirs
 fails_with 1 "belongs to another user" "root refuses another user's LOCAL" once mnt/above/app theirs
+fails_with 1 "belongs to another user" "and one in their directory" once mnt/above/app theirs/new
+ln -s ../local theirs/ours
+fails_with 1 "belongs to another user" "and root's link there" once mnt/above/app theirs/ours
+install -d -m 775 -g 2000 shared && install -d -m 775 private
+fails_with 1 "could replace" "and one in a directory that a group can change" once mnt/above/app shared/new
+passes "unless that group is the caller's private one" once mnt/above/app private/new
+setfacl -m u:1001:rwx private
+fails_with 1 "could replace" "and no ACL adds a user" once mnt/above/app private/new
 mkdir victim && as 1001 ln -s ../victim theirs/link && as 1001 ln -s "$mnt/above/app" theirs/app
 fails_with 1 "link" "and their link to one" once mnt/above/app theirs/link
 fails_with 1 "link" "and their link to DIR" once theirs/app local
 fails_with 1 "Permission denied" "a partly unreadable DIR publishes nothing" \
   as 1001 ./quorumfs sync --once mnt/above/app theirs/copy
-is_empty "$(ls victim && existing theirs/copy/current)" "nothing was written"
+is_empty "$(ls victim && existing theirs/copy/current {theirs,shared}/new)" "nothing was written"
 passes "unless those keys are excluded" \
   as 1001 ./quorumfs sync --once --exclude key --exclude secret mnt/above/app theirs/copy
 
