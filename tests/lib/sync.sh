@@ -23,5 +23,5 @@ count_copies() { find "$1" -maxdepth 1 -name 'copy.*' | wc -l; } # LOCAL
 is_idle() {
   local number count timeout
   read -r number _ count timeout _ <"/proc/$syncer/syscall" &&
-    [[ "$(uname -m) $number $count $timeout" =~ ^(x86_64\ 271|aarch64\ 73)\ 0x2\ 0x0$ ]]
+    [[ "$(uname -m) $number $count $timeout" =~ ^(x86_64\ 271|aarch64\ 73)\ 0x3\ 0x0$ ]]
 }

@@ -52,6 +52,8 @@
 
 typedef struct {
   const char *root;    /* The mount point. */
+  QfsMount *mount;     /* Its entry in the mount table at the start, or NULL. */
+  int mount_table;     /* A descriptor that reports the changes of that table, or -1. */
   const char *command; /* Shell command to run for each change, or NULL to print the changes. */
   CliWatchAction on_batch;
   gpointer data;
@@ -323,12 +325,17 @@ static int fail(int error) {
   return CLI_FAILED;
 }
 
+/* The events outlast a lazy unmount. A backup would then mirror an empty directory, and a service would miss the
+ * changes of the next mount. */
+static gboolean is_still_mounted(const Watch *watch) {
+  g_autoptr(QfsMount) mount = cli_mount_of(watch->root);
+  return mount != NULL && watch->mount != NULL && mount->minor == watch->mount->minor;
+}
+
 /* Prints a batch or runs the command for it, whose failure does not end the watch. Returns FALSE
  * after printing an error. */
 static gboolean report_batch(Watch *watch) {
-  /* The events outlast a lazy unmount, after which a backup would mirror an empty directory. */
-  g_autoptr(QfsMount) mount = cli_mount_of(watch->root);
-  if (mount == NULL) {
+  if (!is_still_mounted(watch)) {
     fail(ENOTCONN);
     return FALSE;
   }
@@ -544,7 +551,7 @@ static gboolean flush(Watch *watch) {
   return printed;
 }
 
-/* Set when `quorumfs umount` signals this process to exit. The signal is unblocked only while
+/* Set when the mount is gone, or `quorumfs umount` signals this process to exit. The signal is unblocked only while
  * the process is waiting for events, so that all earlier events are printed first. */
 static volatile sig_atomic_t is_unmounting;
 
@@ -563,14 +570,17 @@ void cli_watch_defer_unmount_signal(void) {
 
 /* Blocks until there are new events, the store is about to be unmounted, or `timeout_us` has passed,
  * unless that is G_MAXINT64. Returns FALSE if the other end of `output`, which may be -1, was closed. */
-static gboolean wait_for_changes(int fd, int output, gint64 timeout_us) {
+static gboolean wait_for_changes(const Watch *watch, int fd, int output, gint64 timeout_us) {
   const struct timespec timeout = {timeout_us / G_USEC_PER_SEC, timeout_us % G_USEC_PER_SEC * 1000};
-  struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = output}};
+  struct pollfd fds[] = {
+      {.fd = fd, .events = POLLIN}, {.fd = output}, {.fd = watch->mount_table, .events = POLLPRI}};
   sigset_t none;
   sigemptyset(&none);
-  while (ppoll(fds, 2, timeout_us < G_MAXINT64 ? &timeout : NULL, &none) < 0 && errno == EINTR &&
-         !is_unmounting)
+  while (ppoll(fds, G_N_ELEMENTS(fds), timeout_us < G_MAXINT64 ? &timeout : NULL, &none) < 0 &&
+         errno == EINTR && !is_unmounting)
     ;
+  if (fds[2].revents != 0 && watch->mount != NULL && !is_still_mounted(watch))
+    is_unmounting = 1;
   return (fds[1].revents & (POLLERR | POLLHUP)) == 0;
 }
 
@@ -625,7 +635,7 @@ static int run(Watch *watch, int fd) {
                            retry_batch(watch, now_us);
     if (!flush(watch) || !taken)
       return CLI_FAILED;
-    if (got == 0 && watch->left > 0 && !wait_for_changes(fd, output, idle_time_us(watch)))
+    if (got == 0 && watch->left > 0 && !wait_for_changes(watch, fd, output, idle_time_us(watch)))
       return end_without_output(watch);
   }
   return watch->has_failed ? CLI_FAILED : CLI_OK;
@@ -668,9 +678,11 @@ static void warn_if_missing(const CliPath *path) {
 
 int cli_watch_run(const CliWatchOptions *options) {
   g_assert(options->on_batch == NULL || options->batches);
+  g_auto(CliFd) mount_table = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
   g_autoptr(CliPath) found = cli_find(options->path, CLI_PATH_FOLLOW);
   if (found == NULL)
     return CLI_FAILED;
+  g_autoptr(QfsMount) mount = cli_mount_of(found->store->path);
   cli_watch_defer_unmount_signal();
   cli_child_obey_signals_as_init();
   QfsEventsPosition position = options->position;
@@ -690,6 +702,8 @@ int cli_watch_run(const CliWatchOptions *options) {
   g_clear_pointer(&found, cli_path_free);
   g_autoptr(CliDebounce) pending = cli_debounce_new((gint64)options->quiet_ms * 1000);
   Watch watch = {.root = root,
+                 .mount = mount,
+                 .mount_table = mount_table,
                  .command = options->command,
                  .on_batch = options->on_batch,
                  .data = options->data,

@@ -162,4 +162,13 @@ start nginx 1ms 'echo run >>loaded; until [ -e detached ]; do sleep 0.1; done'
 loads run && echo last >"$mnt/nginx/main" && fusermount3 -uz "$mnt" && touch detached
 wait "$watcher"
 is "$? $(cat loaded)" "1 run" "nor after a lazy unmount"
+
+reap "$daemon"
+mount_store noatime || exit 1
+start nginx 1ms 'echo run >>loaded'
+loads run && exec 7<"$mnt" && fusermount3 -uz "$mnt"
+passes "an idle watch ends when its mount is detached, so that it can start again on the next" within 60 dead "$watcher"
+wait "$watcher"
+is $? 1 "its status says so"
+exec 7<&-
 finish
