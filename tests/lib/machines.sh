@@ -60,12 +60,15 @@ case $* in
   setsid -f setpriv --reuid etcd --regid etcd --clear-groups "${program:-etcd}" &>/var/lib/etcd/log </dev/null
   ;;
 "stop etcd") while pkill --ns $$ --nslist net --runstates R,S,D -x etcd; do sleep 0.1; done ;;
-"restart nginx") eval "$(setting ExecStart)" &>/run/nginx.log </dev/null ;;
-"try-reload-or-restart nginx") MAINPID=$(</run/nginx.pid) && eval "$(setting ExecReload)" ;;
+"reload-or-restart nginx" | "start nginx")
+  action=ExecStart
+  [ ! -s /run/nginx.pid ] || action=ExecReload MAINPID=$(</run/nginx.pid) # `nginx -t` leaves the file empty.
+  eval "$(setting $action)" &>/run/nginx.log </dev/null
+  ;;
 "enable --now nginx-sync")
   setsid -f bash -c "while :; do $(setting ExecStart | sed 's/\$\$/$/g'); sleep 1; done" &>/run/sync.log </dev/null
   ;;
-daemon-reload) ;;
+daemon-reload | "stop nginx nginx-sync") ;;
 poweroff) ip link set eth0 down ;;
 *) exit 1 ;;
 esac

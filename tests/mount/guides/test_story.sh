@@ -30,7 +30,7 @@ on 1 "chmod 600 /mnt/kv/nginx/password"
 good=$'password:tiger reload:true\nreload'
 is "$(configuration 8)" "$good" "the other machine has the next commit"
 passes "nginx loads it" within 60 answers two
-granted+=(kv/nginx.lock kv/nginx/{nginx.conf,reload})
+granted+=(kv/nginx/{nginx.conf,reload})
 audit deploy
 
 # ---- pin, break and roll back ----
@@ -93,12 +93,16 @@ is "$(on 1 "stat -c %a ~/admin ~/admin/etcd.db /etc/quorumfs/{host,secrets2}.key
 is "$(on 1 "grep -rla -e swordfish -e hunter2 ~/admin /var/lib/etcd || echo status \$?")" "status 1" \
   "no secret is in the backup or in etcd's files"
 await_round && after_backup=$round && on 1 "rm -r /mnt/kv/nginx /mnt/secrets/db-password" || exit 1
+on 1 "cp ~/admin/etcd.db ~/good.db && truncate -s 9999 ~/admin/etcd.db" || exit 1
+run_block "$work/blocks/02.sh" &>/dev/null
+is "$? $(on 9 "cat /mnt/kv/colour")" "1 blue" "a corrupt backup stops nothing"
+on 1 "mv ~/good.db ~/admin/etcd.db"
 follow $guide "Restore a backup" 2
 await_round || exit 1
 for name in "${stores[@]}"; do grep -vxFf "$work/$name".{saved,acknowledged} >"$work/$name.undone"; done
 is "$(answer)" two "nginx goes on without the store"
-on 1 "systemctl stop etcd" && on 8 "nginx -s stop" 2>/dev/null && within 60 not answers two || exit 1
-on 8 "systemctl restart nginx"
+on 1 "systemctl stop etcd" && on 8 "nginx -s stop" 2>/dev/null && within 60 on 8 "test ! -s /run/nginx.pid" || exit 1
+on 8 "systemctl start nginx"
 passes "and starts while etcd is down" within 60 answers two
 as_admin "systemctl restart --no-block etcd; etcdctl endpoint health" &>/dev/null || exit 1
 follow $guide "Restore a backup" 3
