@@ -93,6 +93,6 @@ void cli_progress_run_for(int fd);
 /* Says that `done` of `total` units of work are finished. While the total is 0, as it is at first,
  * the bar shows only that the command is working. */
 void cli_progress_set(guint64 done, guint64 total);
-/* Erases the bar, and keeps it away until cli_progress_resume, so that a line can be printed. */
+/* Erases the bar, and keeps it away until a second after cli_progress_resume, so that a line can be printed. */
 void cli_progress_suspend(void);
 void cli_progress_resume(void);
