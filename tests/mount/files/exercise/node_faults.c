@@ -76,7 +76,7 @@ static void take_away(NodeFaults *faults, guint node, gboolean alone) {
   if (crash && !alone) {
     g_autofree char *path = g_strdup_printf("%s/.quorumfs/status.json", faults->mount);
     g_mutex_lock(&faults->quiet);
-    wait_for(faults, path, "\"sync_running\" : false");
+    wait_for(faults, path, "\"sync_running\": false");
     set_state(faults, node, "crash");
     g_mutex_unlock(&faults->quiet);
   } else {
