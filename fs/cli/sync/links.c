@@ -6,7 +6,8 @@
  * - If it ends outside DIR, it must get there by an absolute path and through no store, which would show unchecked
  *   values and fail during an outage. Its owner must be trusted too, because the copy of the link is the caller's.
  *
- * A name that DIR lacks counts as a directory, because the check may create it.
+ * A name that DIR lacks counts as a directory, because the check may create it. A loop within DIR leads nowhere in
+ * the copy either, so it is published.
  */
 #include "fs/cli/sync/sync_private.h"
 
@@ -15,7 +16,6 @@
 #include "fs/cli/client/probe.h"
 #include "fs/cli/common/error.h"
 
-#include <errno.h>
 #include <string.h>
 
 #define LINKS_MAX 40 /* As in the kernel. */
@@ -63,6 +63,10 @@ static gboolean step_outside(Walk *walk, const char *name) {
   return TRUE;
 }
 
+static gboolean is_in_loop(const Walk *walk) {
+  return walk->n_links > LINKS_MAX;
+}
+
 static gboolean follow(Walk *walk, const CliListed *link, char **out_entry);
 
 static gboolean step_inside(Walk *walk, const char *name) {
@@ -79,14 +83,15 @@ static gboolean step_inside(Walk *walk, const char *name) {
 /* Goes from `link`, which the walk has reached, to its target. If the text of the link enters DIR, *out_entry is
  * replaced with an equivalent path that starts at DIR. `out_entry` may be NULL. */
 static gboolean follow(Walk *walk, const CliListed *link, char **out_entry) {
-  if (++walk->n_links > LINKS_MAX)
-    return cli_set_errno(walk->error, walk->at->str, ELOOP, NULL);
+  walk->n_links++;
+  if (is_in_loop(walk))
+    return TRUE;
   g_autofree char *target = g_strndup(g_bytes_get_data(link->value.bytes, NULL), link->size);
   go_up(walk);
   if (*target == '/')
     g_string_assign(walk->at, "/");
   g_auto(GStrv) names = g_strsplit(target, "/", -1);
-  for (char **name = names; *name != NULL; name++) {
+  for (char **name = names; *name != NULL && !is_in_loop(walk); name++) {
     if (**name == '\0' || strcmp(*name, ".") == 0)
       continue;
     const gboolean was_inside = key_reached(walk) != NULL;

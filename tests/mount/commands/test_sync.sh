@@ -66,8 +66,10 @@ for target in ../other "$mnt/other" sub/up/../other sub/up/../../outside absent/
   ln -sfn "$target" kv/app/link
   fails_with 1 "the copy would lack" "nor one with a link to ${target##"$work/"}" once kv/app local
 done
-ln -sfn link kv/app/link
-fails_with 1 "cannot be followed" "nor one with a loop of links" once kv/app local
+for target in link "$mnt/app/link"; do
+  ln -sfn "$target" kv/app/link && once -q kv/app looping
+  is "$? $(readlink looping/current/link)" "0 link" "a loop through ${target##"$work/"} stays a loop within the copy"
+done
 rm kv/app/{link,sub/up}
 fails_with 1 "the check failed" "nor a failed check" once --check 'mkdir -p a/b; chmod 0 a/b a; false' \
   --exec 'touch ran' kv/app local
