@@ -83,7 +83,8 @@ lost_names() {
   "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'
 }
 is "$(lost_names)" "$(cd "$mnt" && printf '%s\n' many/* | LC_ALL=C sort | xargs)" "status --json lists all lost files"
-is "$(grep -c 'many/film[0-9]*: no intact copy' "$work/log")" "$films" "the log names each lost file once"
+# If the files had to be written twice, the log also names their historical versions.
+is "$(grep -c ': many/film[0-9]*: no intact copy' "$work/log")" "$films" "the log names each lost file once"
 mkdir "$mnt/.quorumfs/snapshots/damaged" # The snapshot retains the damaged rows, as an automatic snapshot would.
 passes "most of the lost files are deleted" bash -c "rm '$mnt'/many/film?*[0-9]"
 cp "$work/big" "$mnt/many/film1"
