@@ -15,7 +15,7 @@ build=$PWD/build-arm64
 install_packages() {
   local -a packages as_root=()
   mapfile -t packages < <(packages_table |
-    awk '$1 ~ /^(build|module,.*|default)$/ && $2 !~ /^(gcc|glib-networking)$/ {
+    awk '$1 ~ /(^|,)(build|module|default)(,|$)/ && $2 !~ /^(gcc|glib-networking)$/ {
       print $2 ($2 ~ /-dev$/ ? ":arm64" : "") }')
   dpkg --add-architecture arm64
   packages_apt update

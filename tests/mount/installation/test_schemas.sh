@@ -14,12 +14,24 @@ unpack() { # SAMPLE STATE
   store=$work/sample/$2
 }
 fingerprint() { find "$@" -type f ! -name lock -exec cksum {} + | sort; }
+has_scrubbed() { # RUNS: the number of earlier scrubs
+  jq -e --argjson runs "$1" '.scrub_runs > $runs and .scrub_last_verified and (.scrub_requested or .scrub_running | not)' \
+    "$mnt/.quorumfs/status.json"
+}
+# Prints what a scrub finds. It uses the control file, because the command sends an ioctl that qemu-user does not pass on.
+scrub_findings() {
+  local runs
+  runs=$(status_number scrub_runs)
+  echo now >"$mnt/.quorumfs/scrub" && within 60 has_scrubbed "$runs" >/dev/null &&
+    jq -r '"\(.scrub_last_corrupt) corrupt, \(.scrub_last_lost + .scrub_last_lost_history + .lost_files) lost"' \
+      "$mnt/.quorumfs/status.json"
+}
 opens() { # NAME [OPTIONS]
   mount_store "${2-}" || exit 1
   within 60 "$QUORUMFS" status "$mnt"
   is "$? $(status_number replicas_quarantined) $(status_number replicas_rebuilt)" "0 0 0" "$1: all replicas are used"
   is "$(describe "$mnt")" "$(cat "$store.txt")" "$1: the files and the snapshot are intact"
-  passes "$1: the store can be written and scrubbed" sh -c 'echo x >"$1/new" && "$0" scrub "$1"' "$QUORUMFS" "$mnt"
+  is "$(echo x >"$mnt/new" && scrub_findings)" "0 corrupt, 0 lost" "$1: the store can be written and scrubbed"
   unmount_store
 }
 
