@@ -10,6 +10,9 @@ devices=()
 detach_devices() { [ ${#devices[@]} -eq 0 ] || losetup --detach "${devices[@]}"; }
 at_exit+=(detach_devices)
 attach_device() { device=$(losetup --find --show "$image" 2>/dev/null) && devices+=("$device"); }
+# The new device gets a copy of the image. Unlike an unplugged disk, the old device can still write: whenever the kernel
+# flushes its cache, that would put outdated blocks into the filesystem.
+replace_device() { cp --sparse=always "$image" "$image.new" && mv "$image.new" "$image" && attach_device; }
 
 mkdir "$disk"
 truncate -s 1G "$image"
@@ -36,7 +39,7 @@ outage() {
   [ "$2" = new ] || within 60 have_all_failed
   umount --lazy "$disk"
   passes "$1: the nodes fail" within 60 have_all_failed
-  if [ "$2" = new ]; then attach_device; else within 60 is_released; fi
+  if [ "$2" = new ]; then replace_device; else within 60 is_released; fi
   mount "$device" "$disk" || exit 1
   passes "$1: the store recovers" "$QUORUMFS" status --wait 2m "$mnt"
   is "$(ask check)" ok "$1: everything that was synced is there"
@@ -62,7 +65,7 @@ ask cut >/dev/null # After a write, a failed sync could stop the nodes before th
 passes "reads fail while the disk is away" not cat "$mnt"/unread/{a..g}{a..e}
 passes "the nodes take that for corruption" grep -q "is repairing its replica" "$work/log"
 umount --lazy "$disk"
-within 60 have_all_failed && attach_device && mount "$device" "$disk" || exit 1
+within 60 have_all_failed && replace_device && mount "$device" "$disk" || exit 1
 passes "the store recovers from an outage during reads" "$QUORUMFS" status --wait 2m "$mnt"
 is "$(cat "$mnt"/unread/* | wc -c)" 3200000 "all values are readable again"
 is "$(grep -c "rewrote its database" "$work/log")" 0 "no intact database was salvaged"
