@@ -60,8 +60,10 @@ passes "a scrub finds no loss" "$QUORUMFS" scrub "$mnt"
 # SQLite reports a failed read as a malformed database. After a remount, the nodes must read these values from the disk.
 mkdir "$mnt/unread" && head -c 3200000 /dev/urandom | split -b 16000 - "$mnt/unread/" && unmount_store || exit 1
 : >"$work/log"
-store=$work/outside mount_store && within 60 is_durable && sync -f "$disk" || exit 1
-ask cut >/dev/null # After a write, a failed sync could stop the nodes before they read.
+# A failed write would stop the nodes before they read. Their last one is the checkpoint after 8 quiet seconds.
+has_stopped_writing() { [ -z "$(find "$store" -ignore_readdir_race -newermt '10 seconds ago')" ]; }
+store=$work/outside mount_store && within 120 has_stopped_writing && sync -f "$disk" || exit 1
+ask cut >/dev/null
 passes "reads fail while the disk is away" not cat "$mnt"/unread/{a..g}{a..e}
 passes "the nodes take that for corruption" grep -q "is repairing its replica" "$work/log"
 umount --lazy "$disk"
