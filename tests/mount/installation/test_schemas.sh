@@ -15,10 +15,10 @@ unpack() { # SAMPLE STATE
 }
 fingerprint() { find "$@" -type f ! -name lock -exec cksum {} + | sort; }
 has_scrubbed() { # RUNS: the number of earlier scrubs
-  jq -e --argjson runs "$1" '.scrub_runs > $runs and .scrub_last_verified and (.scrub_requested or .scrub_running | not)' \
-    "$mnt/.quorumfs/status.json"
+  jq -e --argjson runs "$1" '.scrub_runs > $runs and .scrub_last_verified and
+    (.scrub_requested or .scrub_running | not)' "$mnt/.quorumfs/status.json"
 }
-# Prints what a scrub finds. It uses the control file, because the command sends an ioctl that qemu-user does not pass on.
+# Prints what a scrub finds. It uses the control file, because qemu-user does not pass on the command's ioctl.
 scrub_findings() {
   local runs
   runs=$(status_number scrub_runs)
