@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import resource
-import signal
 import statistics
 import subprocess
 import sys
@@ -122,7 +121,6 @@ def main():
         sys.exit("run.sh: must be root: it drops the kernel's caches and starts servers")
     if given.before and not os.access(os.path.join(given.before, "quorumfs"), os.X_OK):
         sys.exit(f"run.sh: {given.before} has no program quorumfs")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))  # passthrough_ll needs one for each file.
     wanted = [case for case in cases.cases(given.quick) if not given.only or case.id in given.only]

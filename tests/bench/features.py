@@ -10,7 +10,6 @@ import os
 import random
 import re
 import resource
-import signal
 import subprocess
 import sys
 import tempfile
@@ -191,7 +190,6 @@ def main() -> int:
         table = [[row.id, group, ", ".join(row.engines), row.title] for group, row in given.rows]
         report.print_table(table, ["row", "group", "engines", "what it measures"])
         return 0
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
     with tempfile.TemporaryDirectory(prefix="quorumfs-features-", dir=given.dir) as work:

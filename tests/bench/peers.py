@@ -3,6 +3,8 @@
 A peer has a `name`. While it runs, it has a `target` for the program `measure` and, if it is a filesystem, a `mount`
 directory whose files are its keys. start() raises Unavailable with the reason if the peer cannot run on this machine.
 stop() ends every process that start() created, by process ID, and removes the peer's mounts.
+
+In a program that imports this module, SIGTERM raises SystemExit, so that the program stops its peers.
 """
 
 import json
@@ -12,6 +14,7 @@ import signal
 import shutil
 import socket
 import subprocess
+import sys
 import time
 
 EXAMPLE = "/usr/share/doc/libfuse3-dev/examples/passthrough_ll.c"
@@ -20,6 +23,15 @@ START_S = 30
 
 class Unavailable(Exception):
     pass
+
+
+def exit_once(*_: object) -> None:
+    """Ignores further signals, which would interrupt the clean-up: `timeout` signals the process and then its group."""
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    sys.exit(1)
+
+
+signal.signal(signal.SIGTERM, exit_once)
 
 
 def run(*command, **options):

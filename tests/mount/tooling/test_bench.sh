@@ -66,5 +66,12 @@ is "$(jq -c '.results[0].rounds | [.quorumfs[0].later_cpu_s > 0, .ext4[0].later_
 output=$(features --only nothing)
 is $? 2 "features.py refuses an unknown row"
 has "$output" "no such row" "features.py says that the row is unknown"
+timeout 200 python3 "$top/tests/bench/everyday.py" --build "$build" --dir "$work" --files 20 --rounds 100000 \
+  --only find --peer ext4 >/dev/null 2>&1 &
+endless=$!
+passes "a long benchmark mounts its store" within 60 grep -q "$work/quorumfs-everyday-" /proc/mounts
+kill -TERM "$endless"
+wait "$endless"
+is $? 1 "SIGTERM ends the benchmark with status 1"
 passes "the benchmarks leave nothing mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
 finish
